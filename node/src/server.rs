@@ -1,4 +1,5 @@
-//! One node, from its configuration to its end: open, belong, assemble, serve, drain.
+//! The server's lifecycle: open its resources, bootstrap or join a cluster, assemble the services,
+//! serve, and drain.
 
 mod api_probe;
 mod asked;
@@ -46,9 +47,9 @@ use open::{Opened, open};
 use serve::{Stopped, serve, until_ended};
 use signals::{end_on_signals, reload_on_hangup, watch_log};
 
-/// For the end of a node that has lost a part of itself.
+/// The time limit for a graceful shutdown after a panic.
 const AFTER_PANIC: Duration = Duration::from_secs(15);
-/// For a call that is in a module at the end.
+/// How long shutdown waits for calls in progress in the PKCS#11 module.
 const SLOT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(
@@ -95,7 +96,8 @@ async fn live(
     let Some(opened) = open(config, stop).await? else { return Ok(Stopped::Told) };
     let slot = opened.node.slot.clone();
     let lived = Box::pin(serve_as_member(opened, sysexits, stop, panicked)).await;
-    // Whatever ended it: a process that exits while a thread is inside a PKCS#11 module may crash.
+    // Close the HSM on every exit path: exiting while a thread is inside a PKCS#11 module can crash
+    // the process.
     let _ = timeout(SLOT, slot.close()).await;
     lived
 }
@@ -119,7 +121,7 @@ async fn serve_as_member(
     let stopped = {
         let living = pin!(until_ended(&node, &member, asked, sysexits, stop));
         match panics::contain_future(living).await {
-            // A replica that can not go on stops as a crash would.
+            // After a fatal replica error, skip the drain and stop as if crashed.
             Ok(ended) => Ok(ended?),
             Err(panicked) => Err(Failure::Panicked(panicked.0)),
         }
@@ -127,7 +129,7 @@ async fn serve_as_member(
     let local = member.local.clone();
     let draining = drain(node.slot.clone(), member, running);
     if stopped.is_err() || panicked.borrow().is_some() {
-        // What panicked may be waited for in vain.
+        // Bound the drain, which could wait forever for the task that panicked.
         let _ = timeout(AFTER_PANIC, draining).await;
     } else {
         draining.await;
@@ -143,8 +145,8 @@ async fn serve_as_member(
             node.dir.give_up()?;
             warn!(
                 cluster = %local.cluster,
-                "a volume was lost while the cluster was founded, before anybody used it: it is given up, and \
-                 the expected members found another"
+                "a volume was lost during bootstrap, before the cluster was used: it is given \
+                 up, and the expected members will bootstrap a new one"
             );
         }
     }

@@ -1,7 +1,8 @@
-//! Asks which node answers callers at a host, before the CA certifies that host for a member.
+//! Checks which node serves the API at a host name, before the cluster's CA certifies that name for
+//! a member.
 //!
-//! The certificate there is not checked: the member has none for this name yet. As with ACME's
-//! `http-01`, the proof is that the way to the name leads to it. Nothing secret is sent.
+//! The server's certificate is not verified, because the member has none for this name yet. As in
+//! ACME's `http-01`, the proof is that the name routes to the member. Nothing secret is sent.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
-//! What a member is asked on its admin socket: whether it may end, whether its slot is lost, who the
-//! operators of a cluster are that founded itself, and to let them back in.
+//! Handles admin socket requests once the node is a member: drain, HSM replacement, operator
+//! takeover after an automatic bootstrap, and access recovery.
 
 use cluster_service::{ClusterServices, Introduction, Signed, Stewardship, Unsigned};
 use gateway::{Dispatcher, Services};
@@ -11,7 +11,8 @@ use super::recovery;
 use crate::admin::base64::{decoded, encoded, operators, signatures};
 use crate::admin::{Ask, BELONGS, Claim, Claimed, Founding, Leave, Refused, Takeover, ToSign};
 
-/// Answers until the node is told that its slot is lost, and finds it so.
+/// Serves admin requests. Returns only when `join --replace` is requested and the HSM is indeed
+/// unhealthy.
 pub(super) async fn answer(
     mut asked: mpsc::Receiver<Ask>,
     slot: &Slot,
@@ -57,7 +58,7 @@ pub(super) async fn answer(
                 });
             }
             ask @ Ask::Join(..) if ask.replaces() => {
-                ask.refuse("this node is a member, and its slot works: nothing is lost");
+                ask.refuse("this node is a member, and its slot works: there is nothing to replace");
             }
             ask @ (Ask::Prepare(_) | Ask::Found(..) | Ask::Join(..)) => ask.refuse(BELONGS),
         }
@@ -65,7 +66,7 @@ pub(super) async fn answer(
     std::future::pending::<()>().await;
 }
 
-/// Has the token get the PIN once more that it refused.
+/// Retries the HSM login with the previously rejected PIN, in the background.
 pub(super) fn retry_pin(slot: &Slot, answer: oneshot::Sender<Result<(), Refused>>) {
     let slot = slot.clone();
     tokio::spawn(async move {

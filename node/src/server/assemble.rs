@@ -1,5 +1,5 @@
-//! A member is put together: the wire, the replica, the services, the edge, the API. Each is handed what it
-//! needs of the others here, and nowhere else.
+//! Constructs a member's components: peer transport, Raft replica, services, dispatcher and API.
+//! This is the only place where they are connected.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,10 +27,10 @@ use super::wire::{ToLeader, WireService};
 use crate::admin::{Founding, Stage};
 use crate::data_dir::{Local, REPLICA};
 
-/// How long a first entry may take to be committed.
+/// The time limit for committing a new cluster's first log entry.
 const FOUND: Duration = Duration::from_secs(30);
 
-/// A node that belongs to a cluster. It answers the other members, and no callers yet.
+/// An assembled cluster member, which serves its peers but not yet API clients.
 pub(super) struct Member {
     pub(super) local: Local,
     pub(super) roster: Arc<Roster>,
@@ -67,20 +67,21 @@ pub(super) async fn assemble(
             Recovered::create(config, peers.clone(), roster.clone()).await?
         }
     };
-    // Before anything is promised to the others: from here on a crash is that of a member.
+    // Persist the membership before taking part in Raft, so that after a crash the node restarts as
+    // this member.
     if let Begin::Join { before, .. } = &begin {
         match before {
             None => node.dir.write(&local)?,
             Some(before) => {
                 let kept = node.dir.succeed(before, &local)?;
                 let (was, kept) = (before.node, kept.display());
-                info!(%was, %kept, "the data of the node before is put aside");
+                info!(%was, %kept, "moved the replaced member's data aside");
             }
         }
         node.dir.finish()?;
     }
     roster.attach(recovered.state());
-    // The wire comes first: nodes that start at the same time ask one another.
+    // Serve peers before starting the replica, because nodes that start together query each other.
     let wire = answer_members(&recovered, listener, peers.clone(), Arc::clone(&service))?;
     let (replica, report) = recovered.start().await?;
     info!(?report, "the replica takes part");
@@ -146,8 +147,8 @@ pub(super) async fn assemble(
     match node.installation() {
         Ok(Some(installation)) => cluster.unattended.belongs_to(installation),
         Ok(None) => {}
-        // It serves all the same.
-        Err(error) => warn!(%error, "this node can not let expected members in by itself"),
+        // Unreadable bootstrap files do not prevent an existing member from serving.
+        Err(error) => warn!(%error, "this node cannot admit expected members automatically"),
     }
     let forwarder = ToLeader { peers, addresses: roster.clone() };
     let services =
@@ -169,7 +170,7 @@ pub(super) async fn assemble(
     Ok(Member { local, roster, replica, keys, access, ledger, cluster, gateway, router, wire })
 }
 
-/// On raft's own threads: a heartbeat does not wait behind the API.
+/// Serves peer connections on Raft's own runtime, so that API load cannot delay heartbeats.
 fn answer_members(
     recovered: &Recovered,
     listener: TcpListener,
@@ -182,7 +183,7 @@ fn answer_members(
     let task = recovered.runtime().spawn(async move {
         match TcpListener::from_std(listener) {
             Ok(listener) => peers.serve(listener, service, stopped).await,
-            Err(error) => error!(%error, "the peers' wire is closed"),
+            Err(error) => error!(%error, "the peer listener is closed"),
         }
     });
     Ok(Serving { stop, task })
@@ -238,7 +239,7 @@ fn replica_config(node: &Node, local: &Local) -> raft_store::Config {
     }
 }
 
-/// The founding's answer, once the cluster stands.
+/// Builds the response to `init` after a successful bootstrap.
 fn founding(founded: &Founded) -> Founding {
     Founding {
         node_id: founded.member.node.0,

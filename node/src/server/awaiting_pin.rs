@@ -1,6 +1,7 @@
-//! Opens the slot of a server. If the token refuses the PIN, the node waits for another one.
+//! Opens the server's HSM, and waits for a new PIN if the configured one is rejected.
 //!
-//! It does not end: whoever starts it again would change nothing, and everybody could see less.
+//! The server keeps running meanwhile: a restart would not help, and a running node can report the
+//! problem.
 
 use hsm::{NodeKeys, RefusedPin, Slot};
 use tokio::net::TcpListener;
@@ -20,7 +21,7 @@ use crate::logging::say_last;
 use crate::slot::{self, PinFileWatch};
 use crate::tls::Certificate;
 
-/// What a server has before its slot is open.
+/// The server's resources that exist before its HSM is open.
 pub(super) struct Slotless<'a> {
     pub(super) config: &'a Config,
     pub(super) dir: &'a DataDir,
@@ -31,7 +32,7 @@ pub(super) struct Slotless<'a> {
     pub(super) asks: &'a mpsc::Sender<Ask>,
 }
 
-/// `None` when the process is to end first.
+/// Opens the HSM, waiting for a correct PIN if needed. Returns `None` on shutdown.
 pub(super) async fn open_slot(
     node: &Slotless<'_>,
     asked: &mut mpsc::Receiver<Ask>,
@@ -58,7 +59,7 @@ pub(super) async fn open_slot(
             let _ = answer.send(told);
         }
         match opened {
-            // The file may be half written.
+            // Keep waiting if the PIN file is unreadable, because it may be half written.
             Err(error) if error.is_about_pin() || error.is_about_pin_file() => {
                 why = error.to_string();
             }
@@ -72,7 +73,7 @@ pub(super) async fn open_slot(
     Ok(opened)
 }
 
-/// Answers everything else meanwhile.
+/// Waits for a `retry-pin` request, replying to other admin requests in the meantime.
 async fn asked_to_retry(
     asked: &mut mpsc::Receiver<Ask>,
     why: &str,
@@ -95,7 +96,7 @@ async fn asked_to_retry(
     std::future::pending().await
 }
 
-/// What answers callers and the admin socket until the slot is open.
+/// The temporary API and admin listeners that run until the HSM is open.
 struct Answering {
     stage: watch::Sender<Stage>,
     api: Serving,
@@ -106,7 +107,7 @@ impl Answering {
     fn begin(node: &Slotless<'_>) -> Result<Self, Failure> {
         let Slotless { config, dir, local, api, connections_max, certificate, asks } = node;
         if config.tls.is_none() {
-            // That of a member, if it was one: callers know it.
+            // Use the saved cluster-issued certificate, if there is one, because clients trust it.
             let files = dir.certificate();
             let _ = certificate.replace_from_files(&files.certificate, &files.key);
         }

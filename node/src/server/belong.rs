@@ -1,4 +1,4 @@
-//! The node waits to be told to found a cluster or to join one, or does so by itself.
+//! Waits until the node bootstraps or joins a cluster, either on an admin command or automatically.
 
 use std::time::Duration;
 
@@ -21,13 +21,14 @@ use crate::admin::{Ask, Found, Leave, Refused, Unsigned};
 use crate::config::Config;
 use crate::slot;
 
-/// How long a joiner goes on asking.
+/// How long a joining node keeps asking to be admitted.
 const JOIN: Duration = Duration::from_hours(24);
-/// A cluster that is founded at an older one is `open`.
+/// The first state format with the `minting` setting. A cluster bootstrapped at an older one has
+/// `minting = open`.
 const MINTING_FORMAT: u16 = 4;
 pub(super) const MAY_GO: Leave = Leave { may_go: true, why: None };
 
-/// Answers health checks until the node belongs to a cluster. `None` when the process is to end first.
+/// Serves health checks until the node belongs to a cluster. Returns `None` on shutdown.
 pub(super) async fn belong(
     node: &Node,
     (api, peers): (&TcpListener, &TcpListener),
@@ -43,7 +44,8 @@ pub(super) async fn belong(
     Ok(begin)
 }
 
-/// Waits to be told to found a cluster or to join one, or does so by itself. `None` when the process is to end first.
+/// Waits for an `init` or `join` command, or for an automatic bootstrap. Returns `None` on
+/// shutdown.
 async fn begin(
     node: &Node,
     peers: &TcpListener,
@@ -54,8 +56,8 @@ async fn begin(
     if bootstrap.is_none() && node.lost.is_none() {
         info!(
             api = %api.listen, peers = %own.listen,
-            "this node belongs to no cluster yet: `strongroom init --operator-key FILE --config {0}` founds one, `strongroom join \
-             --config {0}` joins one", file.display()
+            "this node belongs to no cluster yet: `strongroom init --operator-key FILE --config \
+             {0}` creates one, `strongroom join --config {0}` joins one", file.display()
         );
     }
     let (mut prepared, mut next) = (None, None);
@@ -79,7 +81,8 @@ async fn begin(
         }
         match ask {
             ask @ (Ask::Prepare(_) | Ask::Found(..)) if node.config.bootstrap.is_some() => {
-                ask.refuse("[bootstrap] is configured: this node founds or joins by itself");
+                ask.refuse("[bootstrap] is configured: this node creates or joins a cluster \
+                     automatically");
             }
             Ask::Prepare(answer) => {
                 let made =
@@ -102,7 +105,7 @@ async fn begin(
                 ask.refuse("this node belongs to no cluster yet");
             }
             Ask::RetryPin(answer) => asked::retry_pin(&node.slot, answer),
-            // Nobody relies on it.
+            // A node that is not a member can always stop safely.
             Ask::Leave(answer) => drop(answer.send(Ok(MAY_GO))),
             Ask::Join(wanted, answer) => {
                 node.show("joining", None);
@@ -116,7 +119,8 @@ async fn begin(
                             begin => return begin,
                         },
                         () = stop.cancelled() => return None,
-                        // Whoever asks again has another address or another token.
+                        // A new join request replaces the current one, because it may have a
+                        // corrected address or token.
                         ask = asked.recv() => match ask? {
                             ask @ Ask::Join(..) => next = Some(ask),
                             Ask::Leave(answer) => drop(answer.send(Ok(MAY_GO))),

@@ -1,5 +1,5 @@
-//! The certificate that callers see, while the node is a member: issued by the cluster, or from files
-//! that may change.
+//! Keeps the API's TLS certificate up to date, whether the cluster issues it or it comes from
+//! configured files.
 
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, SystemTime};
@@ -13,17 +13,17 @@ use crate::config::TlsFiles;
 use crate::secret_file;
 use crate::tls::{Certificate, CertificateError};
 
-/// How often files of a configured certificate are looked at.
+/// How often to check the configured certificate files for changes.
 const RELOAD: Duration = Duration::from_secs(10);
 
-/// The certificate that the cluster issued earlier, put into service before there is a leader.
+/// Loads the saved cluster-issued certificate, so that TLS works before a leader is elected.
 pub(super) fn kept(node: &Node) -> Option<String> {
     let files = node.dir.certificate();
     node.certificate.replace_from_files(&files.certificate, &files.key).ok()?;
     std::fs::read_to_string(files.certificate).ok()
 }
 
-/// Puts each certificate that the cluster issues into service, and keeps it for the next start.
+/// Installs each certificate that the cluster issues, and saves it for the next start.
 pub(super) async fn take_up(
     certificates: Certificates,
     files: TlsFiles,
@@ -37,11 +37,11 @@ pub(super) async fn take_up(
             let kept = secret_file::write(&files.key, now.key_pem.as_bytes())
                 .and_then(|()| std::fs::write(&files.certificate, &now.chain_pem));
             if let Err(error) = kept {
-                warn!(%error, "the issued certificate is not kept for the next start");
+                warn!(%error, "cannot save the issued certificate for the next start");
             }
             match certificate.replace(&now.chain_pem, &now.key_pem) {
                 Ok(()) => certificates.are_in_service(),
-                Err(why) => warn!(%why, "the issued certificate is not taken up"),
+                Err(why) => warn!(%why, "cannot install the issued certificate"),
             }
         }
         tokio::select! {
@@ -51,20 +51,20 @@ pub(super) async fn take_up(
     }
 }
 
-/// A configured certificate, which is taken up anew whenever its files change. That begins now: a node
-/// may wait for a day to be admitted, and who renews files does not ask whether it is a member.
+/// Loads the configured certificate and reloads it whenever its files change. Watching starts
+/// immediately, because they may be renewed while the node waits to be admitted.
 pub(super) fn watched(
     files: &TlsFiles,
     warnings: &Warnings,
 ) -> Result<Certificate, CertificateError> {
-    // What changes while it is read is read again.
+    // Record the file stamps before reading, so that a concurrent change triggers a reload.
     let seen = look(files);
     let certificate = Certificate::from_files(&files.certificate, &files.key)?;
     tokio::spawn(reload(files.clone(), certificate.clone(), seen, warnings.clone()));
     Ok(certificate)
 }
 
-/// What tells one content of a file from the next.
+/// The inode and modification time of the certificate and key files, used to detect changes.
 type Look = [Option<(u64, SystemTime)>; 2];
 
 fn look(files: &TlsFiles) -> Look {
@@ -79,7 +79,7 @@ async fn reload(files: TlsFiles, certificate: Certificate, mut seen: Look, warni
         tokio::time::sleep(RELOAD).await;
         let now = look(&files);
         if now == seen {
-            // What was there before may have been put back.
+            // Clear any warning: the last good files may have been put back.
             warnings.tell(Setting::Tls, Ok::<_, CertificateError>(()));
             continue;
         }
@@ -88,7 +88,7 @@ async fn reload(files: TlsFiles, certificate: Certificate, mut seen: Look, warni
             seen = now;
             info!("the certificate was exchanged");
         }
-        // The two files are not exchanged at once: look again.
+        // The two files are not replaced atomically, so a failed load is retried at the next check.
         warnings.tell(Setting::Tls, replaced);
     }
 }
@@ -99,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    /// Puts a new pair in the place of what is there, as Kubernetes does.
+    /// Replaces the certificate and key by renaming new files over them, as Kubernetes does.
     fn renew(dir: &Path, files: &TlsFiles) -> Vec<u8> {
         let made = rcgen::generate_simple_self_signed(["n1".to_owned()]).unwrap();
         for (path, pem) in
@@ -126,7 +126,7 @@ mod tests {
             tokio::time::sleep(RELOAD + Duration::from_secs(1)).await;
             assert_eq!(certificate.der(), next);
         }
-        // Half of it is none.
+        // Without its key file, the current certificate must stay in use.
         let kept = certificate.der();
         std::fs::remove_file(&files.key).unwrap();
         tokio::time::sleep(RELOAD * 2).await;

@@ -1,5 +1,5 @@
-//! The file descriptors of the process, shared out: whatever comes to the listeners, the storage, the
-//! slot and the members' connections have theirs.
+//! Divides the process's file descriptors among its listeners, so that incoming connections cannot
+//! starve storage, the HSM or peer connections.
 
 use connection_limiter::FIRST_ACCEPTED;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -7,16 +7,18 @@ use thiserror::Error;
 
 const LEAST: usize = 256;
 const ADVISED: usize = 1024;
-/// Enough for all budgets at their full size; taken where there is no hard limit.
+/// The descriptor limit to request if there is no hard limit. It covers every listener's full
+/// budget.
 const PLENTY: u64 = 1 << 16;
 
-/// How many connections each listener keeps open.
+/// The maximum number of open connections for each listener.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Budget {
     limit: usize,
     pub(super) api: usize,
     pub(super) metrics: usize,
-    /// Twice: for the addresses of members, and for others.
+    /// The limit on peer handshakes. It applies twice: once for members' addresses, and once for
+    /// all others.
     handshakes: usize,
     strangers: usize,
 }
@@ -32,7 +34,7 @@ pub(crate) struct TooFew {
 }
 
 impl Budget {
-    /// Raises the soft limit to the hard one, and shares it out.
+    /// Raises the soft descriptor limit to the hard limit, and divides it among the listeners.
     pub(super) fn claim() -> Result<Self, TooFew> {
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
         let wanted = maximum.or(current.map(|current| current.max(PLENTY)));
@@ -51,7 +53,7 @@ impl Budget {
         let handshakes = (shared / 12).min(full.handshakes_max);
         let strangers = (shared / 20).min(full.strangers_max);
         let metrics = (shared / 20).min(64);
-        // Connections that are told to go take a moment to close.
+        // Keep an eighth spare, because evicted connections take a moment to close.
         let left = shared - shared / 8 - 2 * handshakes - strangers - metrics;
         Ok(Self { limit, api: left.min(api.connections_max), metrics, handshakes, strangers })
     }
@@ -73,7 +75,7 @@ impl Budget {
     }
 }
 
-/// What no listener gets.
+/// Returns the number of descriptors that are withheld from listeners.
 fn reserve(limit: usize) -> usize {
     (limit / 2).min(FIRST_ACCEPTED.into())
 }

@@ -1,8 +1,8 @@
-//! The end of a member, in the reverse order of its beginning: send callers elsewhere, hand the leadership
-//! over, let requests finish, then stop what they stood on.
+//! Graceful shutdown: fail readiness checks, transfer leadership, finish requests, then stop the
+//! components in reverse order.
 //!
-//! Requests are served until those who send them know better, which takes a moment: they ask now and then.
-//! All of it is over within ten seconds, after which many an orchestrator kills.
+//! The node keeps serving until load balancers have noticed. Shutdown takes at most ten seconds,
+//! after which many orchestrators kill the process.
 
 use std::time::Duration;
 
@@ -15,9 +15,10 @@ use super::assemble::Member;
 use super::serve::Running;
 
 const DRAIN: Duration = Duration::from_secs(10);
-/// For those who steer callers and ask every two seconds: they act on the second refusal.
+/// How long to wait for load balancers, which typically probe every two seconds and react to the
+/// second failure.
 const STEER: Duration = Duration::from_secs(5);
-/// Left for the disk, when callers notice nothing any more.
+/// The time reserved for closing storage after the API has stopped.
 const CLOSE: Duration = Duration::from_secs(2);
 const SERVE: Duration = DRAIN.saturating_sub(CLOSE);
 
@@ -30,7 +31,7 @@ pub(super) async fn drain(slot: Slot, member: Member, mut running: Running) {
     let handed = timeout_at(began + SERVE, hand_over(&cluster));
     let _ = tokio::join!(known, handed);
     if timeout_at(began + SERVE, running.api.end()).await.is_err() {
-        warn!("requests that were still under way are given up");
+        warn!("abandoning the requests that are still in progress");
     }
     running.loops_stop.cancel();
     let _ = running.ending.send(true);
@@ -53,7 +54,7 @@ async fn hand_over(cluster: &ClusterServices) {
     }
 }
 
-/// Waits until nobody is told any more to send callers here.
+/// Waits until load balancers have stopped sending clients to this node.
 async fn callers_are_gone(cluster: &ClusterServices) {
     const LOOK: Duration = Duration::from_millis(50);
     while !cluster.condition.steering().is_over() {

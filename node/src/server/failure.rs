@@ -1,4 +1,4 @@
-//! Why a server does not start, or does not go on.
+//! Errors that prevent the server from starting or force it to stop.
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use crate::tls::CertificateError;
 
 #[derive(Debug, Error)]
 pub(crate) enum Failure {
-    #[error("{what}.listen {address} can not be used: {source}")]
+    #[error("{what}.listen {address} cannot be used: {source}")]
     Listen { what: &'static str, address: SocketAddr, source: io::Error },
     #[error(transparent)]
     DataDir(#[from] DataDirError),
@@ -34,7 +34,7 @@ pub(crate) enum Failure {
     Certificate(#[from] CertificateError),
     #[error(transparent)]
     Installation(#[from] InstallationError),
-    #[error("the files of [bootstrap] are others than a moment ago")]
+    #[error("the files of [bootstrap] have changed")]
     OtherInstallation,
     #[error(transparent)]
     Peers(#[from] SetupError),
@@ -46,19 +46,19 @@ pub(crate) enum Failure {
     Descriptors(#[from] TooFew),
     #[error("{0}")]
     Removed(&'static str),
-    /// Nothing below can be trusted to be written any more.
-    #[error("the replica can not go on: {0}")]
+    /// The replica failed, and storage writes can no longer be trusted.
+    #[error("the replica cannot continue: {0}")]
     Fatal(String),
     #[error("the program panicked: {0}")]
     Panicked(String),
-    #[error("it does not start again: {0}")]
+    #[error("cannot restart the process: {0}")]
     NotAgain(io::Error),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
 impl Failure {
-    /// What an init system may conclude from it.
+    /// Returns the exit code category, which tells an init system whether a restart can help.
     pub(super) fn ending(&self) -> Ending {
         match self {
             Self::DataDir(error) => Ending::of_data_dir(error),

@@ -1,5 +1,5 @@
-//! The files of `[bootstrap]`: the shared secret, what the operators signed, and who is expected, which
-//! is read again while the node runs.
+//! Reads the `[bootstrap]` inputs: the shared secret, the operators' signed grant, and the list of
+//! expected members, which is reloaded at runtime.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 use crate::config::{Bootstrap, Config};
 use crate::secret_file;
 
-/// How often the configuration is looked at for who is expected.
+/// How often to reread the list of expected members from the configuration.
 const LOOK: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Error)]
@@ -33,7 +33,7 @@ pub(crate) enum InstallationError {
     Operators { path: PathBuf, source: Unreadable },
 }
 
-/// Everything that is configured, or why it is none.
+/// Loads all files referenced by the `[bootstrap]` section.
 pub(super) fn read(
     bootstrap: &Bootstrap,
     expected: watch::Receiver<Expected>,
@@ -77,7 +77,7 @@ fn file(key: &'static str, path: &Path) -> Result<Zeroizing<String>, Installatio
     })
 }
 
-/// Keeps up with the configuration file: members come and go by it, without a restart.
+/// Watches the configuration file, so that the expected members can change without a restart.
 pub(super) async fn follow(
     config: Config,
     expected: watch::Sender<Expected>,
@@ -88,13 +88,13 @@ pub(super) async fn follow(
             () = stop.cancelled() => return,
             () = tokio::time::sleep(LOOK) => {}
         }
-        // A file that is wrong, or half written, changes nothing.
+        // Ignore an invalid or half-written configuration file.
         let Ok(fresh) = Config::read(&config.file) else { continue };
         let Some(bootstrap) = fresh.bootstrap else { continue };
         expected.send_if_modified(|known| {
             let changed = *known != bootstrap.expect;
             if changed {
-                tracing::info!(expected = ?bootstrap.expect.keys(), "other members are expected");
+                tracing::info!(expected = ?bootstrap.expect.keys(), "the list of expected members changed");
                 *known = bootstrap.expect;
             }
             changed
@@ -102,8 +102,8 @@ pub(super) async fn follow(
     }
 }
 
-/// Writes the first token where the configuration says. A file that is there keeps its mode and owner:
-/// it may have been made for somebody to read.
+/// Writes the bootstrap token to the configured file. An existing file keeps its mode and owner,
+/// which may have been set up for another user to read it.
 pub(super) fn hand_out(token: &str, path: &Path) -> Result<(), InstallationError> {
     let write = || {
         if !path.exists() {

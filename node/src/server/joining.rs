@@ -7,7 +7,7 @@ use tracing::{info, warn};
 use super::node::{Begin, Node};
 use crate::admin::{Join, REPLACEABLE};
 
-/// Asks to be admitted until it is, or is refused; a refusal leaves the node as it was.
+/// Requests admission until it is granted or rejected. A rejection leaves the node unchanged.
 pub(super) async fn join(node: &Node, join: &Join, deadline: Instant) -> Option<Begin> {
     let me = node.newcomer(join.replace);
     let admitted = cluster_service::join(
@@ -22,7 +22,7 @@ pub(super) async fn join(node: &Node, join: &Join, deadline: Instant) -> Option<
                 node.show("joining", Some(why));
             }
             Progress::Pending { node: id, fingerprint } => {
-                info!(node = %id, %fingerprint, "an operator has to compare and sign");
+                info!(node = %id, %fingerprint, "waiting for an operator to check the fingerprint and approve this node");
                 node.show("awaiting_approval", None);
             }
         },

@@ -1,4 +1,4 @@
-//! The sockets of a server, and what answers on them until it is told to stop.
+//! Binds the server's TCP listeners and manages the tasks that serve them.
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::os::fd::AsFd;
@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::failure::Failure;
 use crate::config::Endpoint;
 
-/// A listener that is answered until it is told to stop.
+/// A handle for stopping the task that serves a listener.
 pub(super) struct Serving {
     pub(super) stop: CancellationToken,
     pub(super) task: JoinHandle<()>,
@@ -23,11 +23,11 @@ impl Serving {
     }
 }
 
-/// Binds what `[what]` configures.
+/// Binds an endpoint. `what` is its configuration section, for error messages.
 pub(super) async fn bind(what: &'static str, endpoint: &Endpoint) -> Result<TcpListener, Failure> {
     let address = endpoint.listen;
     let mut bound = TcpListener::bind(address).await;
-    // `[::]` means every address of the host, which may have no IPv6 at all.
+    // `[::]` means all addresses, so fall back to IPv4 on a host without IPv6.
     if let Err(error) = &bound
         && address.ip() == Ipv6Addr::UNSPECIFIED
         && error.kind() != std::io::ErrorKind::AddrInUse
@@ -37,7 +37,7 @@ pub(super) async fn bind(what: &'static str, endpoint: &Endpoint) -> Result<TcpL
     bound.map_err(|source| Failure::Listen { what, address, source })
 }
 
-/// The same socket once more, so that it stays open while what answers on it changes.
+/// Duplicates a listener, so that the socket stays open while one server hands over to the next.
 pub(super) fn second_handle(listener: &TcpListener) -> std::io::Result<TcpListener> {
     let copy = listener.as_fd().try_clone_to_owned()?;
     TcpListener::from_std(copy.into())

@@ -1,4 +1,5 @@
-//! `/metrics` on the admin listener: plain HTTP, meant for loopback or the monitoring's network.
+//! Serves `/metrics` over plain HTTP on the admin port, intended for loopback or a monitoring
+//! network.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use super::failure::Failure;
 use crate::metrics;
 
-/// For a whole connection: what Prometheus gives a scrape by default.
+/// The maximum lifetime of a connection, equal to Prometheus's default scrape timeout.
 const TIME_MAX: Duration = Duration::from_secs(10);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -51,7 +52,8 @@ pub(super) async fn serve(address: SocketAddr, connections_max: usize) -> Result
     Ok(())
 }
 
-/// One request a connection, and one page at a time: anybody may ask.
+/// Serves one connection without keep-alive or concurrent streams, because this endpoint is
+/// unauthenticated.
 async fn answer(stream: TcpStream, place: Place, router: Router) {
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().keep_alive(false).max_buf_size(HEAD_BYTES_MAX);

@@ -1,4 +1,4 @@
-//! What a server has before its node belongs to a cluster, and what every later step needs.
+//! The server's state that exists before it belongs to a cluster and is shared by all later stages.
 
 use std::sync::Arc;
 
@@ -22,27 +22,27 @@ pub(super) struct Node {
     pub(super) keys: NodeKeys,
     pub(super) certificate: Certificate,
     pub(super) stage: watch::Sender<Stage>,
-    /// The time, and randomness for ids.
+    /// The injected clock and random number generator.
     pub(super) seams: Seams,
-    /// The member whose data is here and whose slot is not.
+    /// The membership found on disk, if it belongs to a different HSM than the configured one.
     pub(super) lost: Option<Local>,
-    /// What does not work and stops nothing.
+    /// Non-fatal problems to show in the node's status.
     pub(super) warnings: Warnings,
-    /// Who is expected, by `[bootstrap]`.
+    /// The expected members, from the `[bootstrap]` section.
     pub(super) expected: watch::Receiver<Expected>,
     pub(super) budget: Budget,
 }
 
-/// How the node comes to belong to its cluster.
+/// How the node enters its cluster: by resuming, bootstrapping or joining.
 pub(super) enum Begin {
     Resume(Local),
     Found {
         founded: Box<Founded>,
         minting: Minting,
-        /// Whoever asked for it; nobody where the node did so by itself.
+        /// The reply channel of the `init` request, or `None` for an automatic bootstrap.
         answer: Option<oneshot::Sender<Result<Founding, Refused>>>,
     },
-    /// In the place of the member whose data is here, if there is one.
+    /// Joins a cluster, replacing the member whose data is on disk, if any.
     Join {
         admitted: Box<Admitted>,
         before: Option<Box<Local>>,
@@ -61,7 +61,7 @@ impl Node {
         }
     }
 
-    /// What `[bootstrap]` names; `None` without it.
+    /// Loads the automatic bootstrap settings. Returns `None` without a `[bootstrap]` section.
     pub(super) fn installation(&self) -> Result<Option<Arc<Installation>>, InstallationError> {
         let bootstrap = self.config.bootstrap.as_ref();
         bootstrap.map(|it| installation::read(it, self.expected.clone(), &self.seams)).transpose()
@@ -72,11 +72,11 @@ impl Node {
     }
 }
 
-/// Why a node waits whose data is that of a member, and whose slot is another one.
+/// Explains that the node is waiting because its HSM does not match the member data on disk.
 pub(super) fn another_slot(lost: &Local) -> String {
     format!(
-        "the data here is that of node {}, and the slot is not: put its slot back, or, if that is \
-         lost, take its place with `strongroom join --replace`",
+        "the data directory belongs to node {}, but the HSM slot is a different one: put its \
+         slot back or, if that is lost, replace the node with `strongroom join --replace`",
         lost.node
     )
 }

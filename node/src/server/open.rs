@@ -1,4 +1,4 @@
-//! What a node stands on: its sockets, its data directory, its slot, its certificate.
+//! Opens a node's resources at startup: sockets, data directory, HSM and TLS certificate.
 
 use std::sync::Arc;
 
@@ -23,15 +23,15 @@ use crate::tls::Certificate;
 
 pub(super) struct Opened {
     pub(super) node: Node,
-    /// Where the node is a member already.
+    /// The stored membership, if the node is already a member.
     pub(super) local: Option<Local>,
     pub(super) api: TcpListener,
     pub(super) peers: TcpListener,
-    /// What it is asked over the admin socket.
+    /// Incoming requests from the admin socket.
     pub(super) asked: mpsc::Receiver<Ask>,
 }
 
-/// `None` when the process is to end first.
+/// Opens the node's resources. Returns `None` if shutdown is requested first.
 pub(super) async fn open(
     config: Config,
     stop: &CancellationToken,
@@ -76,7 +76,7 @@ pub(super) async fn open(
         let accepted: Vec<_> = token.accepted.iter().map(|accept| accept.name()).collect();
         warn!(accepted = accepted.join(", "), "the token is weak, as was accepted");
     }
-    // Another slot is no damage, and nothing that more tries would change: it waits to be told.
+    // A different HSM is not corruption, and retrying would not help, so wait for the operator.
     let (local, lost) = match local {
         Some(local) if local.is_of(&keys.identity_spki) => (Some(local), None),
         lost => (None, lost),
@@ -117,7 +117,7 @@ fn first_stage(config: &Config, local: Option<&Local>, lost: Option<&Local>) -> 
     if let Some(note) = &note {
         warn!("{note}");
     }
-    // A node that looks for its peers knows more in a moment.
+    // With automatic bootstrap, hold a rolling deployment until the node has contacted its peers.
     let settled = local.is_none() && lost.is_none() && config.bootstrap.is_none();
     Stage { phase, note, settled, ..Stage::default() }
 }

@@ -1,4 +1,5 @@
-//! `recover-access` at a member. The socket only carries the request: the leader checks the signatures.
+//! The server side of `recover-access`. This node only relays the request; the leader verifies the
+//! signatures.
 
 use gateway::{Consent, Dispatcher, GatewayError, Recovery, Services};
 use model_types::Span;

@@ -1,4 +1,5 @@
-//! `node.json` follows the members and the operators: a start whose state is lost asks the members for it.
+//! Keeps the members and operator keys in `node.json` up to date, so that a node that loses its
+//! state can fetch it from its peers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use tracing::warn;
 
 use crate::data_dir::{DataDir, Local};
 
-/// How often it is looked whether the members are still those in `node.json`.
+/// How often to compare the current members with those in `node.json`.
 const KEEP: Duration = Duration::from_secs(1);
 
 pub(super) async fn keep(
@@ -21,14 +22,14 @@ pub(super) async fn keep(
 ) {
     let mut joined = false;
     loop {
-        // A state that is not back yet may be of a time when there were fewer.
+        // Wait until the node has caught up: an outdated state may list too few members.
         let members = if cluster.condition.can_serve() { roster.seeds() } else { None };
         let pinned = roster.pinned();
         let changed = |members: &Vec<_>| *members != local.seeds || *pinned != local.pinned;
         if !joined && cluster.condition.has_joined() {
             joined = true;
             if let Err(error) = dir.forget_former() {
-                warn!(%error, "what this node was before is not deleted");
+                warn!(%error, "cannot delete the data of this node's previous membership");
             }
         }
         if let Some(seeds) = members.filter(changed) {
@@ -37,8 +38,8 @@ pub(super) async fn keep(
             let written = tokio::task::spawn_blocking(move || dir.write(&fresh).map(|()| fresh));
             match written.await {
                 Ok(Ok(fresh)) => local = fresh,
-                Ok(Err(error)) => warn!(%error, "the members are not kept for the next start"),
-                Err(error) => warn!(%error, "the members are not kept for the next start"),
+                Ok(Err(error)) => warn!(%error, "cannot save the member list for the next start"),
+                Err(error) => warn!(%error, "cannot save the member list for the next start"),
             }
         }
         tokio::select! {

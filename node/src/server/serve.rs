@@ -1,4 +1,4 @@
-//! Callers are answered, and what a member does by itself runs.
+//! Starts a member's API listener and background tasks.
 
 use std::sync::Arc;
 
@@ -22,30 +22,30 @@ use crate::admin::Ask;
 use crate::commands::Sysexits;
 use crate::config::Backup;
 
-/// For so long those who watch a node see that it was removed, before an init system is told.
+/// How long a removed node keeps running before it exits, so that monitoring can see its status.
 const SHOWN_REMOVED: LongWait = LongWait::from_secs(10);
 
-/// Why the server stopped, when nothing failed.
+/// The reason for a shutdown that was not caused by an error.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Stopped {
     Told,
-    /// To start again, with another slot.
+    /// The HSM is being replaced: restart to open the new one.
     Replaced,
-    /// To start again, and join anew.
+    /// The node was removed from the cluster: restart and join again.
     Removed,
-    /// To start again, as if nothing had been.
+    /// The cluster's bootstrap was abandoned: restart with an empty data directory.
     Stillborn,
-    /// It was removed, and does not come back without a person.
+    /// The node was removed, and cannot rejoin without an operator.
     ShutOut(&'static str),
 }
 
-/// What runs for a member while callers are answered.
+/// The API listener and background tasks of a serving member.
 pub(super) struct Running {
     pub(super) api: Serving,
     pub(super) loops: JoinSet<()>,
     pub(super) loops_stop: CancellationToken,
     pub(super) cluster_loops: Vec<JoinHandle<()>>,
-    /// Ends the cluster's loops.
+    /// Signals the cluster service's background tasks to stop.
     pub(super) ending: watch::Sender<bool>,
 }
 
@@ -115,7 +115,7 @@ fn options(node: &Node) -> cluster_service::Options {
     cluster_service::Options { schedule, election_max: node.config.raft.election_max, certificate }
 }
 
-/// Waits until there is a reason to end.
+/// Waits until the server must stop, and returns the reason.
 pub(super) async fn until_ended(
     node: &Node,
     Member { replica, cluster, gateway, .. }: &Member,
@@ -131,7 +131,7 @@ pub(super) async fn until_ended(
             Outcast::Stillborn => Stopped::Stillborn,
         },
         why = cluster.condition.stays_removed(SHOWN_REMOVED.duration()), if sysexits => Stopped::ShutOut(why),
-        // It stops as a crash would.
+        // A fatal replica error stops the server without a drain.
         why = replica.fatal() => return Err(Failure::Fatal(why)),
     })
 }

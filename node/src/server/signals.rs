@@ -1,5 +1,4 @@
-//! What signals do to a server. Only SIGKILL and a fatal fault end one without its leadership being handed
-//! over and its requests being answered.
+//! Signal handling. Only `SIGKILL` and fatal faults stop the server without a graceful drain.
 
 use std::io;
 use std::time::Duration;
@@ -14,10 +13,12 @@ use crate::config::Config;
 use crate::logging;
 use crate::tls::Certificate;
 
-/// By their numbers on Linux: QUIT, XCPU (its processor time is nearly used up) and PWR.
+/// Further signals that trigger a shutdown, by Linux number: QUIT, XCPU (CPU limit nearly reached)
+/// and PWR.
 const END: [i32; 3] = [3, 24, 30];
-/// HUP (until there is something to reload), USR1, USR2, ALRM, STKFLT, XFSZ (a write fails, and is told so), VTALRM, PROF and IO: they would kill a
-/// process that says nothing of them.
+/// Signals that are ignored because by default they would kill the process: HUP (until reloading is
+/// set up), USR1, USR2, ALRM, STKFLT, XFSZ (the write returns an error instead), VTALRM, PROF and
+/// IO.
 const IGNORED: [i32; 9] = [1, 10, 12, 14, 16, 25, 26, 27, 29];
 const REAL_TIME: std::ops::RangeInclusive<i32> = 34..=64;
 
@@ -32,13 +33,14 @@ pub(super) fn end_on_signals(stop: &CancellationToken) -> io::Result<()> {
         });
     }
     for number in IGNORED.into_iter().chain(REAL_TIME) {
-        // Who has a handler is not killed, and a handler stays.
+        // Tokio's handler stays installed after the stream is dropped, so the signal no longer
+        // kills the process.
         drop(signal(SignalKind::from_raw(number))?);
     }
     Ok(())
 }
 
-/// Says so where lines of the log are lost.
+/// Raises a status warning while log lines are being lost.
 pub(super) async fn watch_log(warnings: Warnings, stop: CancellationToken) {
     const LOOK: Duration = Duration::from_secs(2);
     while stop.run_until_cancelled(sleep(LOOK)).await.is_some() {
@@ -46,8 +48,8 @@ pub(super) async fn watch_log(warnings: Warnings, stop: CancellationToken) {
     }
 }
 
-/// On SIGHUP the level of the log is read anew, its file is opened anew, and so are the files of the
-/// certificate. All else in the configuration needs a restart.
+/// On SIGHUP, reloads the log level and the certificate files, and reopens the log file. Other
+/// settings need a restart.
 pub(super) fn reload_on_hangup(
     config: Config,
     certificate: Certificate,
@@ -56,12 +58,12 @@ pub(super) fn reload_on_hangup(
     let mut hangup = signal(SignalKind::hangup())?;
     tokio::spawn(async move {
         while hangup.recv().await.is_some() {
-            // The log goes on in its old file.
+            // If reopening fails, logging continues in the old file.
             warnings.tell(Setting::LogFile, logging::reopen());
             match Config::read(&config.file) {
                 Ok(now) => match logging::set_level(&now.log.level) {
                     Ok(()) => info!(level = now.log.level, "reloaded"),
-                    Err(error) => warn!(%error, "the level of the log stays"),
+                    Err(error) => warn!(%error, "cannot change the log level"),
                 },
                 Err(wrong) => warn!(%wrong, "the configuration is not reloaded"),
             }

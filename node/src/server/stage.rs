@@ -1,4 +1,4 @@
-//! How far a member is, for those who look over the admin socket.
+//! Publishes a member's phase and readiness on the admin socket.
 
 use std::time::Duration;
 
@@ -10,10 +10,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin::Stage;
 
-/// A joiner hears of the leader sooner than this, or does not hear of it at all.
+/// If an admitted node hears from no leader within this time, its peer address is probably
+/// unreachable.
 const SILENCE: LongWait = LongWait::from_secs(8);
 
-/// Keeps what the admin socket shows true.
+/// Keeps the status reported on the admin socket up to date.
 pub(super) async fn keep(
     cluster: ClusterServices,
     peer_address: String,
@@ -36,8 +37,8 @@ pub(super) async fn keep(
         let note = note.or_else(|| cluster.condition.doubt()).or_else(|| {
             unreached.then(|| {
                 format!(
-                    "admitted, and no member has reached this node at {peer_address} yet: is that \
-                     [peers] advertise, and open to them?"
+                    "admitted, and no member has reached this node at {peer_address} yet: check \
+                     that `advertise` in [peers] is correct and reachable from the members"
                 )
             })
         });

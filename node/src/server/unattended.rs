@@ -1,4 +1,4 @@
-//! A node that founds its cluster or joins it without being told: `[bootstrap]` in the configuration.
+//! Bootstraps or joins a cluster automatically, as configured in `[bootstrap]`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,14 +17,14 @@ use super::listeners::second_handle;
 use super::node::{Begin, Node};
 use crate::admin::{Join, REPLACEABLE};
 
-/// Between two looks at the others.
+/// How often to poll the other expected members.
 const LOOK: Duration = Duration::from_millis(500);
-/// After a founding that failed: each makes keys in the slot.
+/// The delay after a failed bootstrap. It is long because each attempt creates keys in the HSM.
 const AGAIN: LongWait = LongWait::from_secs(10);
-/// How long one cluster is asked before the others are looked at again.
+/// How long to try joining one cluster before polling the expected members again.
 const JOIN: Duration = Duration::from_secs(30);
 
-/// Never ends without `[bootstrap]`.
+/// Bootstraps or joins a cluster automatically. Never completes without a `[bootstrap]` section.
 pub(super) async fn by_itself(node: &Node, peers_listener: &TcpListener) -> Begin {
     loop {
         let begun = match node.installation() {
@@ -34,14 +34,15 @@ pub(super) async fn by_itself(node: &Node, peers_listener: &TcpListener) -> Begi
         };
         match begun {
             Ok(begin) => return begin,
-            // A Secret may come later than the pod.
+            // Keep retrying: a Kubernetes Secret may be created after the pod starts.
             Err(why) => waits(node, why.to_string(), false),
         }
         tokio::time::sleep(LOOK).await;
     }
 }
 
-/// Goes on until the node founds or was admitted. Meanwhile the other expected members are answered.
+/// Polls the expected members until this node bootstraps a cluster or is admitted, and responds to
+/// their polls meanwhile.
 async fn look_around(
     node: &Node,
     installation: Arc<Installation>,
@@ -54,7 +55,7 @@ async fn look_around(
     let candidate = Candidate::new(name, Arc::clone(&installation), spki.clone(), returning);
     let listener = second_handle(peers_listener)?;
     let stop = CancellationToken::new();
-    // It ends with this future, however that ends.
+    // Stop the peer listener when this future completes or is dropped.
     let _stops = stop.clone().drop_guard();
     let serving = tokio::spawn({
         let (peers, stop) = (peers.clone(), stop.clone());
@@ -93,7 +94,8 @@ async fn look_around(
 
 async fn found(node: &Node, installation: &Installation) -> Result<Begin, Failure> {
     let file = node.config.bootstrap.as_ref().and_then(|it| it.token_file.as_ref());
-    // Before anything is made in the slot, which would be made again with each try.
+    // Check that the token file is writable first, because every retry would create more keys in
+    // the HSM.
     if let Some(file) = file {
         installation::hand_out("", file)?;
     }
@@ -108,7 +110,7 @@ async fn found(node: &Node, installation: &Installation) -> Result<Begin, Failur
     Ok(Begin::Found { founded: Box::new(founded), minting, answer: None })
 }
 
-/// Its volume belonged to a cluster, whatever is left of that.
+/// Returns whether this node's volume has ever belonged to a cluster.
 fn is_returning(node: &Node) -> bool {
     node.lost.is_some() || node.dir.belonged()
 }
@@ -120,7 +122,7 @@ fn waits(node: &Node, why: String, elsewhere: bool) {
     }
     let phase = if node.lost.is_some() { REPLACEABLE } else { "uninitialised" };
     node.stage.send_modify(|stage| {
-        // Who belonged to a cluster is not settled without it.
+        // A former member must hold up a rolling deployment until it has rejoined.
         let settled = !elsewhere && !is_returning(node);
         (stage.phase, stage.note, stage.settled) = (phase, Some(why), settled);
     });

@@ -1,4 +1,4 @@
-//! What a node answers before it is a member that serves: that it is there, and how far it is.
+//! The minimal API that a node serves before it is a working member: liveness and startup progress.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,14 +26,14 @@ use crate::tls::Certificate;
 #[derive(Clone)]
 pub(super) struct Waiting {
     pub(super) kind: HsmKind,
-    /// `None` until it is open.
+    /// The HSM slot, or `None` until it is open.
     pub(super) slot: Option<Slot>,
     pub(super) stage: watch::Receiver<Stage>,
     pub(super) connections_max: usize,
 }
 
 impl Waiting {
-    /// Answers on this listener, which stays open when that ends.
+    /// Serves on a duplicate of the listener, so that the socket stays open for the full API.
     pub(super) fn serve(
         self,
         api: &TcpListener,
@@ -79,7 +79,7 @@ async fn health(State(Waiting { kind, slot, stage, .. }): State<Waiting>) -> Res
     let phase = match phase {
         "joining" => Phase::Joining,
         "awaiting_approval" => Phase::AwaitingApproval,
-        // Clients know no other word for a member that starts.
+        // The API has no phase for a member that is waiting for its PIN, so report `recovering`.
         AWAITING_PIN if node_id.is_some() => Phase::Recovering,
         _ => Phase::Uninitialised,
     };
@@ -105,7 +105,7 @@ async fn no_leader(State(waiting): State<Waiting>) -> Response {
         "this node belongs to no cluster yet"
     };
     let problem = Problem::new(Code::NoLeader).detail(why);
-    // Another node behind the same address may do better.
+    // Close the connection, so that a retry through a load balancer can reach another node.
     let headers = [
         (header::CONTENT_TYPE, "application/problem+json"),
         (header::RETRY_AFTER, "1"),

@@ -1,8 +1,8 @@
-//! What answers the other members: raft to the replica, uploads to the replica, forwarded requests to
-//! the API, messages between members and joins to `cluster`.
+//! Routes incoming peer traffic: Raft messages and snapshots to the replica, forwarded requests to
+//! the dispatcher, and membership messages to the cluster service.
 //!
-//! It exists before the replica does, since the replica needs the wire: until it is told whom to
-//! hand things to, it refuses, which promises that nothing was done.
+//! The router is created before its handlers, because the replica needs the transport. Until they
+//! are set, it rejects requests, which guarantees the sender that they had no effect.
 
 use std::panic::resume_unwind;
 use std::pin::pin;
@@ -19,7 +19,8 @@ use raft_store::Handler;
 use tokio::time::Instant;
 use transport::{BoxFuture, Bytes, CallError, Caller, Incoming, Lane, Peers, Refusal, Service};
 
-/// First byte on the forward lane: a caller's request, from a program that is older than format 4.
+/// The prefix byte of a forwarded request in the legacy encoding, sent by releases before state
+/// format 4.
 const OLDER_REQUEST: u8 = 1;
 
 #[derive(Default)]
@@ -37,8 +38,8 @@ struct Above {
 }
 
 impl Above {
-    /// Once format 4 is in force every member sends typed requests. What is older carries a digest that
-    /// whoever has a copy of a state knows.
+    /// Serves a legacy forwarded request, but only before state format 4. Such requests
+    /// authenticate with a digest that anyone with a copy of the state knows.
     async fn older_request(&self, request: Bytes) -> Result<Bytes, Refusal> {
         match self.local.read(|view| pipeline::state_format(view)) {
             Ok(format) if format < TYPED_FORWARDING_FORMAT => {
@@ -117,11 +118,12 @@ impl Service for WireService {
             if lane == Lane::Raft {
                 return self.raft()?.call(from, lane, request).await;
             }
-            // A message that has a node panic must not end one node after another.
+            // Contain panics, so that one bad message cannot crash each node that it is retried on.
             let answer = pin!(self.answer(from, lane, request));
             match panics::contain_future(answer).await {
                 Ok(answer) => answer,
-                // The sender is told that the outcome is unknown.
+                // Keep unwinding, so that the sender sees an unknown outcome instead of a
+                // rejection.
                 Err(panicked) => resume_unwind(Box::new(panicked.0)),
             }
         })
@@ -137,7 +139,7 @@ impl Service for WireService {
     }
 }
 
-/// Takes callers' requests to the leader.
+/// Forwards client requests to the leader over the peer transport.
 #[derive(Clone, Debug)]
 pub(super) struct ToLeader {
     pub(super) peers: Peers,
@@ -174,7 +176,7 @@ impl Forwarder for ToLeader {
 
 #[cfg(test)]
 mod tests {
-    /// The crates that define the other prefixes pin them in their golden files.
+    /// The other prefix bytes are covered by golden files in the crates that define them.
     #[test]
     fn the_legacy_prefix_is_the_released_one() {
         assert_eq!(super::OLDER_REQUEST, 1);

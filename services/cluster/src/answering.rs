@@ -1,4 +1,4 @@
-//! Answers the other members: each message goes to the service that it is for.
+//! Handles RPCs from other nodes by dispatching each to the responsible service.
 
 use model_types::NodeId;
 use pipeline::Error;
@@ -17,6 +17,7 @@ use crate::protocol::{
 use crate::reporter::{Report, Reporter};
 use crate::whereabouts::Whereabouts;
 
+/// The server side of the cluster's peer RPCs.
 #[derive(Clone, Debug)]
 pub struct Answering {
     pub(crate) handles: Handles,
@@ -33,7 +34,7 @@ pub struct Answering {
 }
 
 impl Answering {
-    /// On the forward lane, where the first byte says what follows.
+    /// Handles a member's request on the forward channel. The first byte selects the message type.
     pub async fn member(&self, from: NodeId, request: &[u8]) -> Result<Vec<u8>, Refusal> {
         match request.split_first() {
             Some((&LANE_PREFIX, message)) => self.message(from, message).await,
@@ -104,7 +105,7 @@ impl Answering {
         })
     }
 
-    /// On the join lane, where the caller may be a stranger.
+    /// Handles a request on the join channel, where the caller may not be a cluster member.
     pub async fn join(&self, from: Caller, request: &[u8]) -> Result<Vec<u8>, Refusal> {
         self.reception.answer(from, request).await
     }

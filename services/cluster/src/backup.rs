@@ -1,4 +1,4 @@
-//! Backups: streamed to a caller, or made by schedule into a folder.
+//! Backups, either streamed to a caller or written to a folder on a schedule.
 
 mod archives;
 mod folder;

@@ -1,4 +1,4 @@
-//! The cluster's CA, which vouches for the client-facing certificates of nodes and for nothing else.
+//! The cluster CA. It signs only the TLS certificates that nodes present to clients.
 
 mod authority;
 mod certificates;

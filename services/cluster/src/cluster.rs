@@ -1,4 +1,4 @@
-//! The services of the cluster on one node, put together.
+//! Constructs a node's cluster services and starts their background tasks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,14 +39,15 @@ use crate::surveyor::Surveyor;
 use crate::wake::Wake;
 use crate::whereabouts::Whereabouts;
 
-/// What the loops are told at the start.
+/// Startup options for the background tasks.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The longest time from the last word of a leader until somebody stands for election.
+    /// The upper bound of the Raft election timeout.
     pub election_max: Duration,
-    /// Asks the cluster's CA for the certificate that callers see; `None` where the operator has one.
+    /// Enables requesting the client-facing certificate from the cluster CA. `None` if the operator
+    /// supplies a certificate.
     pub certificate: Option<CertificateOptions>,
-    /// Backups that this node makes when it is its turn.
+    /// This node's backup schedule, if any.
     pub schedule: Option<Schedule>,
 }
 
@@ -56,10 +57,10 @@ impl Default for Options {
     }
 }
 
-/// Each service owns its state. Clones are the same services.
+/// All cluster management services of one node. Each service owns its state, which clones share.
 #[derive(Clone, Debug)]
 pub struct ClusterServices {
-    /// How this node is.
+    /// This node's health and readiness.
     pub condition: Condition,
     pub overview: Overview,
     pub members: Members,
@@ -79,12 +80,12 @@ pub struct ClusterServices {
     pub unattended: Unattended,
     pub takeover: Takeover,
     pub outcasts: Outcasts,
-    /// What the other members are answered.
+    /// Handles RPCs from other nodes.
     pub answering: Answering,
     loops: Loops,
 }
 
-/// What only the loops need.
+/// Components that only the background tasks use.
 #[derive(Clone, Debug)]
 struct Loops {
     handles: Handles,
@@ -282,8 +283,8 @@ impl ClusterServices {
         }
     }
 
-    /// Starts the loops. They end when `stop` says so, at any of their waits: what they do is done by
-    /// commands, and none remembers anything that the state does not say again.
+    /// Starts the background tasks, which run until `stop` becomes `true`. They can be cancelled at
+    /// any await point, because all their progress is recorded in the replicated state.
     pub fn run(&self, options: &Options, stop: &watch::Receiver<bool>) -> Vec<JoinHandle<()>> {
         let Loops { handles, unwrapper, peers, roster, messenger, surveyor, wake, .. } =
             self.loops.clone();
@@ -321,10 +322,12 @@ impl ClusterServices {
             unwrapper,
             self.condition.clone(),
             self.leadership.clone(),
-            // Whoever is able comes first, and may have to try twice.
+            // Wait two election timeouts, so that a node with a working HSM has two chances to win
+            // first.
             options.election_max * 2,
         );
-        // A vote and the first heartbeat have to fit in.
+        // Two round trips, for a vote and the first heartbeat, must fit within the election
+        // timeout.
         let fitting = options.election_max * 2 / 5;
         let warnings = self.condition.warnings().clone();
         let round_trips = RoundTrips::new(messenger.clone(), warnings.clone(), fitting);

@@ -1,5 +1,4 @@
-//! How this node is: what it says of itself to the other members, to callers, and to those who steer
-//! callers.
+//! This node's health and readiness, as reported to other members, clients and load balancers.
 
 mod notice;
 mod steering;
@@ -24,14 +23,14 @@ use crate::handles::Handles;
 use crate::lag::is_caught_up;
 use crate::protocol::{NodeRecovery, NodeStatus, Phase, Role};
 
-/// For so long nobody may lead before callers are better sent elsewhere: an election is over by then.
+/// How long a node stays ready without a leader. A normal election finishes within this time.
 const ELECTION: Duration = Duration::from_secs(3);
 
-const COPY: &str = "another process runs as this node, at the address where it was before: this one is a copy and \
-                    does not vote. Stop it, and give the machine a data directory and a token of its own. If this \
-                    is the right one, stop the other and start this one again";
+const COPY: &str = "another process runs as this node at its previous address: this one is a copy and does not \
+     vote. Stop it, and give this machine its own data directory and HSM token. If this process \
+     is the right one, stop the other and restart this one";
 
-/// Clones are of the same node.
+/// Tracks this node's health, readiness and drain state. Clones share state.
 #[derive(Clone, Debug)]
 pub struct Condition(Arc<Inner>);
 
@@ -40,19 +39,20 @@ struct Inner {
     handles: Handles,
     unwrapper: Unwrapper,
     draining: AtomicBool,
-    /// Callers who trust the cluster's CA can tell that this is a node of it.
+    /// `false` while the node is waiting for a TLS certificate from the cluster CA.
     certified: AtomicBool,
     notice: Notice,
     steering: Steering,
     warnings: Warnings,
-    /// Why the node is a member no more, and what helps.
+    /// Set if the node was removed from the cluster: a message that tells the operator what to do.
     removed: watch::Sender<Option<&'static str>>,
-    /// Why this node has no leader, and what to do.
+    /// Explains to the operator why this node has no leader, and what to do.
     outage: watch::Sender<Option<String>>,
-    /// Another process is this node.
+    /// Whether another process is running with this node's identity.
     is_copy: AtomicBool,
 }
 
+/// A point-in-time summary of this node's health.
 #[derive(Clone, Debug)]
 pub struct Health {
     pub node_id: NodeId,
@@ -63,7 +63,7 @@ pub struct Health {
     pub hsm_healthy: bool,
     pub storage: Storage,
     pub version: String,
-    /// It was a member, and is none any more.
+    /// Whether the node has been removed from the cluster.
     pub removed: bool,
 }
 
@@ -85,7 +85,7 @@ impl Condition {
         }))
     }
 
-    /// Stops taking part in anything new; what is under way goes on.
+    /// Marks the node as draining. It starts no new work, but work in progress continues.
     pub fn drain(&self) {
         self.0.draining.store(true, Ordering::Relaxed);
     }
@@ -94,19 +94,20 @@ impl Condition {
         self.0.draining.load(Ordering::Relaxed)
     }
 
-    /// Whether this node was told to end, and when.
+    /// Returns the state of any request to drain this node.
     pub(crate) fn notice(&self) -> &Notice {
         &self.0.notice
     }
 
-    /// Whether a certificate of the cluster is the one that callers see. Until then the node is not
-    /// ready.
+    /// Records whether the node serves a certificate from the cluster CA. The node is not ready
+    /// until it does.
     pub(crate) fn certify(&self, certified: bool) {
         self.0.certified.store(certified, Ordering::Relaxed);
     }
 
-    /// Another member reaches this node in another process, where it was before. Two that vote as one could
-    /// elect two leaders, so this one takes part in nothing until a person has looked.
+    /// Withdraws from Raft because member `by` found another process with this node's identity at
+    /// its previous address. Two processes voting under one ID could elect two leaders, so this one
+    /// stays out until an operator intervenes.
     pub(crate) fn stand_aside(&self, by: NodeId) {
         if !self.0.is_copy.swap(true, Ordering::Relaxed) {
             self.0.handles.replica.withdraw();
@@ -118,17 +119,19 @@ impl Condition {
         self.0.is_copy.load(Ordering::Relaxed)
     }
 
-    /// Why this node takes part in nothing, and what helps.
+    /// Returns a message for the operator if this node was removed or is a duplicate of another
+    /// process.
     pub fn outside(&self) -> Option<&'static str> {
         self.removed().or_else(|| self.stands_aside().then_some(COPY))
     }
 
-    /// Why a node that was removed goes on waiting.
+    /// Returns a message for the operator if this node was removed and cannot rejoin automatically.
     pub fn removed(&self) -> Option<&'static str> {
         *self.0.removed.borrow()
     }
 
-    /// Returns why, when that has been so for this long.
+    /// Waits until the node has been in the removed state for all of `span`, then returns the
+    /// message for the operator.
     pub async fn stays_removed(&self, span: Duration) -> &'static str {
         let mut removed = self.0.removed.subscribe();
         loop {
@@ -140,12 +143,13 @@ impl Condition {
         }
     }
 
-    /// Why this node neither votes nor acknowledges for now, and what helps.
+    /// Returns the reason and remedy if this node is fenced, meaning that it neither votes nor
+    /// acknowledges log entries.
     pub fn doubt(&self) -> Option<String> {
         self.0.handles.replica.watch_doubt().borrow().as_ref().map(ToString::to_string)
     }
 
-    /// Has `status` and the metrics show a doubt while it lasts.
+    /// Background task that raises a warning in the status and metrics while this node is fenced.
     pub(crate) async fn warn_of_doubts(self) {
         let mut doubts = self.0.handles.replica.watch_doubt();
         doubts.mark_changed();
@@ -166,7 +170,7 @@ impl Condition {
         self.0.outage.send_replace(why);
     }
 
-    /// What this node lacks to be ready, unless it is only draining.
+    /// Explains why this node is not ready. Returns `None` if it is ready or merely draining.
     pub fn why_not_ready(&self) -> Option<String> {
         let replica = &self.0.handles.replica;
         if !replica.was_led_within(ELECTION) {
@@ -181,7 +185,7 @@ impl Condition {
         }
     }
 
-    /// What those who steer callers are told when they ask.
+    /// Returns the tracker of readiness probes from load balancers and orchestrators.
     pub fn steering(&self) -> &Steering {
         &self.0.steering
     }
@@ -214,7 +218,7 @@ impl Condition {
             node_id: handles.local.node_id(),
             phase,
             role,
-            // The last one that was heard of may be dead.
+            // Report the leader only if it was heard from recently, since it may have died.
             leader: handles.local.leader().filter(|_| handles.replica.was_led_within(ELECTION)),
             hsm_kind: unwrapper.slot().info().kind,
             hsm_healthy: unwrapper.is_healthy(),
@@ -224,8 +228,8 @@ impl Condition {
         }
     }
 
-    /// Whether requests are served, by this node or by forwarding. One that has not applied yet what it
-    /// had before it was started would answer with what was long ago.
+    /// Returns whether this node can serve or forward requests. A restarted node must first replay
+    /// its log, or it would return stale data.
     pub fn can_serve(&self) -> bool {
         let replica = &self.0.handles.replica;
         !self.is_draining()
@@ -234,12 +238,14 @@ impl Condition {
             && replica.is_recovered()
     }
 
-    /// Whether requests should be sent here. Those that come to a node which is told to end are served.
+    /// Returns whether load balancers should send requests here. A node that was asked to drain is
+    /// not ready, but still serves requests that arrive.
     pub fn is_ready(&self) -> bool {
         self.can_serve() && self.0.certified.load(Ordering::Relaxed) && !self.0.notice.is_told()
     }
 
-    /// Whether a rollout may go on past this node: it has caught up, can serve, and votes if it is meant to.
+    /// Returns whether a rolling update may proceed to the next node: this one is ready, caught up,
+    /// and a voter or permanent learner.
     pub fn is_settled(&self) -> bool {
         let status = self.0.handles.replica.status();
         let me = self.0.handles.local.node_id();
@@ -265,10 +271,10 @@ impl Condition {
         self.health().phase == Phase::Serving
     }
 
-    /// Whether this node should lead, if it gets to.
+    /// Returns whether this node is healthy enough to be the leader.
     pub(crate) fn is_fit(&self) -> bool {
         let Inner { handles, unwrapper, .. } = &*self.0;
-        // Who is about to stop is nobody to hand the leadership to.
+        // A node that is about to stop must not be chosen for a leadership transfer.
         let healthy = unwrapper.is_healthy()
             && handles.local.knows_recent_uses()
             && self.doubt().is_none()
@@ -280,7 +286,7 @@ impl Condition {
             Ok::<_, Broken>((cluster.is_some(), view::member(view, handles.local.node_id())?))
         });
         match found {
-            // Before there is a cluster there is no KEK to hold.
+            // The cluster is not initialized yet, so there is no KEK to check for.
             Ok((false, _)) => healthy,
             Ok((true, member)) => {
                 let admitted = member.is_none_or(|member| member.standing == Standing::Admitted);
@@ -290,7 +296,7 @@ impl Condition {
         }
     }
 
-    /// What the other members are told.
+    /// Builds the status that this node reports to other members.
     pub(crate) fn status(&self) -> NodeStatus {
         let Inner { handles, unwrapper, .. } = &*self.0;
         let health = self.health();
@@ -300,7 +306,8 @@ impl Condition {
             hsm::Health::Unhealthy(reason) => Some(reason.clone()),
         };
         NodeStatus {
-            // It serves, and must not be counted on for a quorum.
+            // A fenced node still serves requests, but reports `Recovering` so that it is not
+            // counted towards a quorum.
             phase: if self.doubt().is_some() { Phase::Recovering } else { health.phase },
             role: health.role,
             hsm_kind: health.hsm_kind.to_owned(),
@@ -315,7 +322,7 @@ impl Condition {
         }
     }
 
-    /// How the last start found the state.
+    /// Reports how the stored state was recovered at the last startup.
     pub(crate) fn recovery(&self) -> NodeRecovery {
         let replica = &self.0.handles.replica;
         let report = replica.status().recovery;
@@ -326,7 +333,8 @@ impl Condition {
         }
     }
 
-    /// From which index on this node keeps the log; its snapshots are no older.
+    /// Returns the index up to which the Raft log has been purged. This node has no older
+    /// snapshots.
     pub(crate) fn keeps_from(&self) -> u64 {
         self.0.handles.replica.status().purged_index
     }

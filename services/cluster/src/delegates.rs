@@ -1,7 +1,7 @@
-//! The keys in memory that stand for members whose slots are away.
+//! Delegate keys: in-memory keys that authenticate a member while its HSM is unavailable.
 //!
-//! Without its slot a member cannot prove its identity key, so it could make no connection, and two of them
-//! could not even elect one that takes care of the cluster.
+//! A member's identity key lives in its HSM. Without a delegate key, a member with a failed HSM
+//! could not open connections, and two such members could not even elect a leader.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -14,9 +14,9 @@ use transport::{Identity, MemoryKey, SignError};
 use crate::lock::lock;
 use crate::protocol::SignedDelegation;
 
-/// Long enough for a weekend without somebody who could repair an HSM.
+/// How long a delegate key is valid. Long enough to cover an HSM outage over a weekend.
 pub(crate) const VALID: Duration = Duration::from_hours(72);
-/// By how much the clocks of two members may differ.
+/// The tolerated clock skew between members.
 const CLOCKS: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Default)]
@@ -39,27 +39,28 @@ struct Believed {
     until: Instant,
 }
 
-/// Why a key does not stand for a member.
+/// Why a member's delegate key was rejected.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub(crate) enum Unbelieved {
-    #[error("it is of another cluster")]
+    #[error("the delegation belongs to another cluster")]
     Lineage,
-    #[error("its time is over, or too long: compare the clocks")]
+    #[error("the delegation has expired or is valid for too long: compare the clocks")]
     Time,
-    #[error("a later one is known")]
+    #[error("a newer delegation exists")]
     Older,
     #[error("the member's identity key did not sign it")]
     Signature,
 }
 
 impl Delegates {
-    /// The key that this node asks its identity key to sign: the same as long as the process lives.
+    /// Returns this node's delegate key for its identity key to sign. The same key is reused for
+    /// the life of the process.
     pub(crate) fn own_key(&self) -> Result<MemoryKey, SignError> {
         let own = lock(&self.own).as_ref().map(|own| own.key.clone());
         own.map_or_else(MemoryKey::generate, Ok)
     }
 
-    /// The identity key signed.
+    /// Stores this node's delegate key and the delegation that its identity key signed.
     pub(crate) fn hold(&self, key: MemoryKey, signed: SignedDelegation) {
         *lock(&self.own) = Some(Own { key, signed, until: Instant::now() + VALID });
     }
@@ -68,24 +69,25 @@ impl Delegates {
         lock(&self.own).clone().filter(|own| own.until > Instant::now())
     }
 
-    /// What stands for this node while it has no slot.
+    /// Returns the delegate key to use for TLS while the HSM is unavailable.
     pub(crate) fn identity(&self) -> Option<Arc<dyn Identity>> {
         self.own().map(|own| Arc::new(own.key) as Arc<dyn Identity>)
     }
 
-    /// What this node shows, so that another one believes the key.
+    /// Returns the signed delegation that proves to peers that the delegate key belongs to this
+    /// node.
     pub(crate) fn signed(&self) -> Option<SignedDelegation> {
         self.own().map(|own| own.signed)
     }
 
-    /// Whose key this is.
+    /// Returns the member that owns this delegate key, unless the delegation has expired.
     pub(crate) fn node(&self, key: &[u8]) -> Option<NodeId> {
         let others = lock(&self.others);
         let (node, believed) = others.iter().find(|(_, believed)| believed.key == key)?;
         (believed.until > Instant::now()).then_some(*node)
     }
 
-    /// Takes up a key that stands for the member with this identity key.
+    /// Verifies a delegation against the member's identity key and stores the delegate key.
     pub(crate) fn believe(
         &self,
         signed: &SignedDelegation,
@@ -177,7 +179,7 @@ mod tests {
         believe(signed(&identity, good.clone())).unwrap();
         assert_eq!(delegates.node(key.spki()), Some(NodeId(2)));
         assert_eq!(delegates.node(newer.spki()), None);
-        // The process was started again.
+        // The member restarts and presents a new delegate key.
         let later = after(VALID + Duration::from_mins(1));
         let next = Delegation { key: newer.spki().to_vec(), until: later, ..good.clone() };
         believe(signed(&identity, next)).unwrap();

@@ -1,4 +1,4 @@
-//! Takes tokens out of the state whose time is over.
+//! Deletes expired API tokens and join tokens from the replicated state.
 
 use std::time::Duration;
 
@@ -9,12 +9,12 @@ use tokio::time::Instant;
 
 use crate::handles::Handles;
 
-/// So long people see in the lists that a token has expired.
+/// How long an expired token remains visible in listings.
 const SHOWN: Span = Span(7 * 24 * 60 * 60 * 1000);
 const SWEEP_FORMAT: u16 = 4;
 const LOOK: Duration = Duration::from_mins(10);
 const LIMIT: Duration = Duration::from_secs(5);
-/// Taken out at one look.
+/// The maximum number of tokens of each kind deleted in one sweep.
 const MOST: usize = 1_000;
 
 #[derive(Debug)]
@@ -33,7 +33,7 @@ impl Expired {
             if self.handles.local.is_leader()
                 && let Err(error) = self.sweep().await
             {
-                tracing::debug!(%error, "expired tokens stay for now");
+                tracing::debug!(%error, "failed to delete expired tokens; will retry");
             }
         }
     }
@@ -51,16 +51,18 @@ impl Expired {
 
     async fn forget<C: SystemChange>(&self, revoke: C) -> Result<(), Error> {
         match self.handles.system.propose(revoke, Instant::now() + LIMIT).await? {
-            // Somebody revoked it meanwhile.
+            // `NotFound` means that the token was revoked concurrently.
             Ok(_) | Err(Reject::NotFound(_)) => Ok(()),
             Err(reject) => Err(reject.into()),
         }
     }
 }
 
-/// The tokens and the join tokens that expired long ago.
+/// Returns the API tokens and join tokens that have been expired for longer than the retention
+/// period.
 fn over(records: &impl Records) -> Result<(Vec<TokenId>, Vec<TokenId>), Broken> {
-    // Until then the way back to an earlier program is open, and leads to all that it had.
+    // Delete nothing while the cluster can still be downgraded, so that the older release finds all
+    // its records.
     if pipeline::state_format(records)? < SWEEP_FORMAT {
         return Ok(Default::default());
     }

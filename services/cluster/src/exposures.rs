@@ -1,4 +1,4 @@
-//! What slots in other hands could open.
+//! Lists the key versions that a lost or stolen HSM could decrypt.
 
 use model::{Exposure, Key, KeyState, view};
 use model_types::{KeyId, NodeId, Version};
@@ -7,19 +7,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::handles::Handles;
 
+/// Serves queries about key versions exposed by a lost HSM.
 #[derive(Clone, Debug)]
 pub struct Exposures {
     handles: Handles,
 }
 
-/// A lost slot, and how much it and the log open still.
+/// A lost HSM, and the number of key versions that an attacker with that HSM and the Raft log could
+/// still decrypt.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct ExposureView {
     pub exposure: Exposure,
     pub versions: u64,
 }
 
-/// A version that a lost slot and the log open.
+/// A key version that an attacker with a lost HSM and the Raft log could decrypt.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct ExposedVersion {
     pub key: Key,
@@ -32,8 +34,8 @@ impl Exposures {
         Self { handles }
     }
 
-    /// What the lost slot of a node and the log open still, page by page. A version that is re-wrapped
-    /// while the pages are read may stand on two of them; none is left out.
+    /// Returns one page of the key versions exposed by the loss of `node`'s HSM. A version that is
+    /// rewrapped during pagination may appear twice, but none is skipped.
     pub async fn versions(
         &self,
         invocation: &mut Invocation,
@@ -66,7 +68,7 @@ impl Exposures {
     }
 }
 
-/// Where a page ended, as a page token says it.
+/// Encodes the position of a page's last item as a page token.
 fn text(place: &view::ExposedPlace) -> String {
     let under = place.under.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
     format!("{under}/{}/{}", place.key, place.version)
@@ -83,5 +85,5 @@ fn place(text: &str) -> Result<view::ExposedPlace, Error> {
         let version = Version(version.parse().ok()?);
         Some(view::ExposedPlace { under, key: KeyId::parse(key)?, version })
     };
-    parts().ok_or_else(|| Error::Invalid("`page_token` is not one that this list gave".into()))
+    parts().ok_or_else(|| Error::Invalid("`page_token` must come from a previous page of this list".into()))
 }

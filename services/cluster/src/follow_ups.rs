@@ -1,6 +1,6 @@
-//! Lists the keys that wait for their owners after a restore, a recovery or a lost HSM.
+//! Lists the keys that need action from their owners after a restore, a recovery or a lost HSM.
 //!
-//! Finding them takes a scan of all keys, so each node remembers the candidates. It scans again after
+//! Finding them takes a scan of all keys, so each node caches the candidates. It scans again after
 //! another incident, and when the KEK changes, since keys created before that may be exposed too.
 
 use std::sync::{Arc, Mutex};
@@ -17,14 +17,15 @@ const LISTED_MAX: usize = 100;
 const SCAN_PAGE: usize = 256;
 const METRIC_INTERVAL: LongWait = LongWait::from_secs(5);
 
-/// Clones share the candidates.
+/// Finds keys that their owners must rotate or replace after an incident. Clones share the cache.
 #[derive(Clone, Debug)]
 pub(crate) struct FollowUps {
     handles: Handles,
     candidates: Arc<Mutex<Candidates>>,
 }
 
-/// Up to [`LISTED_MAX`] keys of each kind.
+/// The keys that need manual rotation and the keys exposed by a lost HSM, up to [`LISTED_MAX`] of
+/// each.
 #[derive(Debug, Default)]
 pub(crate) struct KeyLists {
     pub(crate) to_rotate: Vec<(Namespace, String)>,
@@ -33,7 +34,8 @@ pub(crate) struct KeyLists {
 
 #[derive(Debug, Default)]
 struct Candidates {
-    /// The number of incidents and the active epoch when the scan began.
+    /// The cache key: the number of restores, recoveries and lost HSMs, and the active KEK epoch,
+    /// when the scan began.
     scanned_at: (usize, Option<Epoch>),
     keys: Vec<(KeyId, FollowUp)>,
 }
@@ -72,7 +74,8 @@ impl FollowUps {
         task.await.map_err(|error| Error::Internal(error.to_string()))?
     }
 
-    /// Returns every key that the leader skips. It takes a view per page, so that `apply` can go on.
+    /// Returns every key that is excluded from automatic rotation. Reads one page at a time, so
+    /// that the state machine is not blocked.
     fn scan(&self) -> Result<Vec<(KeyId, FollowUp)>, Error> {
         let unchecked = FollowUp { needs_rotation: true, is_exposed: true };
         let (mut found, mut after) = (Vec::new(), None);
@@ -89,7 +92,8 @@ impl FollowUps {
         }
     }
 
-    /// Reads as many candidates as it takes to fill the lists, and drops those that are resolved.
+    /// Rechecks cached candidate keys until the lists are full, and drops those that no longer need
+    /// action.
     fn recheck(&self, candidates: &mut Vec<(KeyId, FollowUp)>) -> Result<KeyLists, Error> {
         let (replica, mut lists) = (&self.handles.replica, KeyLists::default());
         for (id, last) in &mut *candidates {
@@ -108,7 +112,8 @@ impl FollowUps {
                     list.push((key.namespace.clone(), key.name.to_string()));
                 }
             }
-            // Cancelling the destruction would open the question again.
+            // A key scheduled for destruction stays a candidate, because the destruction may be
+            // cancelled.
             if key.state.destroy_at().is_none() {
                 *last = current;
             }

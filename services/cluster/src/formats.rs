@@ -1,9 +1,9 @@
-//! Which format of the state every member can read, as each says itself.
+//! Polls members for the newest state format that they support.
 //!
-//! A log begins at the oldest format. A new cluster is told to switch at once, to the newest that its
-//! first node reads; from then on it is when all members, learners too, read a newer one.
-//! A member that does not know the question is of a program that knows the oldest format only; one
-//! that does not answer holds the switch up.
+//! The Raft log starts at the oldest format, and a new cluster immediately switches to the newest
+//! that its first node supports. Later switches require support from all members, including
+//! learners. A member that does not recognize the query supports only the oldest format. An
+//! unreachable member blocks the switch.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -23,33 +23,34 @@ use crate::wake::Wake;
 const LOOK: Duration = Duration::from_millis(500);
 const CALL: Duration = Duration::from_secs(1);
 
-/// Clones remember the same.
+/// Tracks the state formats that members support. Clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct Formats {
     handles: Handles,
     messenger: Messenger,
     wake: Wake,
-    /// The newest format that each member reads, while there is one to switch to.
+    /// The newest state format that each member supports. Empty unless an upgrade is pending.
     heard: Arc<Mutex<BTreeMap<NodeId, u16>>>,
 }
 
-/// A newer format, and the members that it waits for: none when it comes next.
+/// A pending switch to a newer state format, and the members that block it, if any.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct FormatSwitch {
     pub to: u16,
     pub waits_for: Vec<(NodeId, Holdup)>,
 }
 
-/// Why a member holds a switch up.
+/// Why a member blocks the switch to a newer state format.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Holdup {
-    /// It does not answer: nobody knows what it reads.
+    /// The member is unreachable, so its supported format is unknown.
     Absent,
-    /// Its program is older, or its `format_max` is lower.
+    /// The member runs an older release or is configured with a lower `format_max`.
     ReadsOlder,
 }
 
-/// Whether a member reads a newer format than the one in force, and who does not.
+/// If any member supports a newer state format than the current one, returns that format and the
+/// members that block the switch.
 pub(crate) fn held_up(
     in_force: u16,
     members: impl Iterator<Item = NodeId>,
@@ -72,7 +73,8 @@ impl Formats {
         lock(&self.heard).clone()
     }
 
-    /// Asks while there is something to switch to, on the node that leads.
+    /// Background task that polls the members while this node is the leader and supports a newer
+    /// state format than the current one.
     pub(crate) async fn watch(self) {
         loop {
             let format = self.handles.local.read(|view| view::cluster(view));

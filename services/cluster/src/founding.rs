@@ -1,9 +1,10 @@
-//! The beginning of a cluster, on its first node, asked for over the admin socket.
+//! Bootstraps a cluster on its first node, on request over the admin socket.
 //!
-//! Two steps, because the operators' keys are never here: [`prepare`] answers the bytes that they
-//! sign, [`found`] makes everything that the first command carries: the first epoch of the KEK, the
-//! first member, the bootstrap token and the cluster's CA. [`start`] then begins the log with it.
-//! Nothing is kept before that, so what fails half-way is begun again.
+//! The operators' private keys are never on the node, so this takes two steps. [`prepare`] returns
+//! the statement for operators to sign. [`found`] then generates the contents of the first log
+//! entry: the first KEK epoch, the first member, the bootstrap token and the cluster CA. [`start`]
+//! commits that entry. No cluster state is persisted before then, so a failed bootstrap can be
+//! repeated.
 
 use raft_store::Replica;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,19 +28,20 @@ use crate::ca::{NoAuthority, make};
 use crate::installation::{Installation, NoCharter};
 use crate::joining::Newcomer;
 
-/// Always the first.
+/// The ID of the node that bootstraps a cluster.
 pub const FIRST_NODE: NodeId = NodeId(1);
 
+/// An error while bootstrapping a cluster.
 #[derive(Debug, Error)]
 pub enum InitError {
-    #[error("the slot: {0}")]
+    #[error("HSM slot error: {0}")]
     Slot(#[from] HsmError),
     #[error("the operators: {0}")]
     Operators(#[from] trust::NoOperators),
     #[error("the operators: {0}")]
     Charter(#[from] NoCharter),
     #[error(
-        "the operators: `format_max` must be {FOUNDING_FORMAT} at least to found a cluster unattended"
+        "`format_max` must be at least {FOUNDING_FORMAT} to bootstrap a cluster automatically"
     )]
     OldFormat,
     #[error("the first member: {0}")]
@@ -50,27 +52,27 @@ pub enum InitError {
     Random(#[from] NoEntropy),
     #[error("the replica: {0}")]
     Replica(String),
-    #[error("the cluster refused its beginning: {0}")]
+    #[error("the cluster rejected its initialization: {0}")]
     Rejected(#[from] model::Reject),
 }
 
-/// A cluster that waits for its operators' signatures over `statement.to_bytes()`.
+/// A bootstrap that is waiting for operators to sign `statement.to_bytes()`.
 #[derive(Clone, Debug)]
 pub struct Prepared {
     pub cluster: ClusterId,
     pub statement: Statement,
 }
 
-/// A cluster that is ready to begin.
+/// Everything needed to write a new cluster's first log entries.
 pub struct Founded {
     pub cluster: ClusterId,
     pub pinned: Pinned,
     pub member: Member,
-    /// The bootstrap token, shown once: every role.
+    /// The bootstrap token, which has every role and is shown only once.
     pub token: String,
     pub authority_pem: String,
     initialise: Box<model::Initialise>,
-    /// What the log goes on with, once it is at the format of the first node.
+    /// Further changes to commit after switching to the first node's state format.
     then: Vec<Change>,
 }
 
@@ -80,7 +82,7 @@ impl std::fmt::Debug for Founded {
     }
 }
 
-/// Makes the node's keys in its slot, and names the lineage and the cluster.
+/// Generates the node's keys in its HSM slot, and random lineage and cluster IDs.
 pub async fn prepare(seams: &Seams, slot: &Slot, me: &Newcomer) -> Result<Prepared, InitError> {
     prepare_in(seams, slot, me, Lineage(seams.id()?)).await
 }
@@ -102,8 +104,8 @@ async fn prepare_in(
     Ok(Prepared { cluster: ClusterId(seams.id()?), statement })
 }
 
-/// Makes all that the first command carries. `signatures` are those of the operators over the
-/// statement, 64 bytes each, one after another.
+/// Generates the contents of the cluster's first log entry. `signatures` is the concatenation of
+/// the operators' 64-byte signatures over the prepared statement.
 pub async fn found(
     seams: &Seams,
     slot: &Slot,
@@ -120,8 +122,8 @@ pub async fn found(
     begin(seams, slot, me, prepared, pinned, signatures).await
 }
 
-/// The same without a person: the grant of the installation signs for the first member, and admits
-/// the others from the first moment on.
+/// Like [`found`], but needs no operator: the auto-bootstrap admission grant authorizes the first
+/// member and lets the others join immediately.
 pub async fn found_unattended(
     slot: &Slot,
     me: &Newcomer,
@@ -200,8 +202,8 @@ async fn begin(
     })
 }
 
-/// Begins the log of a replica that was just created, and waits until the cluster stands in it, at
-/// the format that the first node reads.
+/// Commits the bootstrap entries to a newly created replica and switches it to the state format
+/// `format`.
 pub async fn start(
     seams: &Seams,
     replica: &Replica,
@@ -242,7 +244,7 @@ async fn commit(
     loop {
         match replica.propose(command.clone(), deadline).await {
             Ok(committed) => return committed.outcome.map(drop).map_err(InitError::Rejected),
-            // It was elected, and may not have heard of it yet.
+            // The node is the only voter, but may not have registered its own election yet.
             Err(ProposeError::NotLeader { .. }) if Instant::now() < deadline => {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -251,7 +253,8 @@ async fn commit(
     }
 }
 
-/// The KEK's first epoch, with one share: this slot's own, taken in before anyone relies on it.
+/// Generates the first KEK, wrapped only to this node, and imports it into the HSM slot before
+/// anything depends on it.
 async fn first_epoch(
     seams: &Seams,
     slot: &Slot,
@@ -260,7 +263,7 @@ async fn first_epoch(
     let kek = KekId(seams.id()?);
     let made = slot.make_epoch(hsm::KekId(kek.0), vec![statement.enrolment.clone()]).await?;
     let share = made.shares.into_iter().next().ok_or_else(|| {
-        HsmError::Device("it made no share for the one recipient it was given".into())
+        HsmError::Device("no wrapped KEK was returned for the recipient".into())
     })?;
     slot.accept_share(hsm::KekId(kek.0), share.clone(), made.canary.clone()).await?;
     slot.set_canary(hsm::KekId(kek.0), made.canary.clone());
@@ -277,8 +280,8 @@ async fn first_epoch(
     })
 }
 
-/// The one token of a cluster that has no other, and its text, `sr.<id>.<secret>`, shown once. The state
-/// keeps the digest of the whole text.
+/// Creates a cluster's first API token. Returns the record, which holds only a digest, and the text
+/// `sr.<id>.<secret>`, which is shown once.
 pub fn bootstrap_token(seams: &Seams) -> Result<(Token, String), NoEntropy> {
     let Minted { id, text, digest } = mint(seams, "sr", "")?;
     let token = Token {
@@ -292,7 +295,7 @@ pub fn bootstrap_token(seams: &Seams) -> Result<(Token, String), NoEntropy> {
     Ok((token, text.to_string()))
 }
 
-/// A cluster's name, which nobody had before.
+/// Generates a random cluster ID.
 pub fn new_cluster_id(seams: &Seams) -> Result<ClusterId, NoEntropy> {
     seams.id().map(ClusterId)
 }

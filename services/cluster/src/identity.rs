@@ -1,4 +1,4 @@
-//! How this node proves who it is to the other members.
+//! The TLS identity with which this node authenticates to other members.
 
 use std::sync::Arc;
 
@@ -7,22 +7,23 @@ use transport::SignError;
 
 use crate::roster::Roster;
 
-/// The identity key, whose private half stays in the slot; or its delegate, while the slot is away.
+/// Signs with the node's identity key in the HSM slot, or with an in-memory delegate key while the
+/// HSM is unavailable.
 #[derive(Debug)]
 pub struct SlotIdentity {
     slot: Slot,
     spki: Vec<u8>,
-    /// Has the delegate of a member.
+    /// Provides the delegate key used during HSM outages. `None` until the node is a member.
     roster: Option<Arc<Roster>>,
 }
 
 impl SlotIdentity {
-    /// `spki` is what the slot's `node_keys` answered for this node.
+    /// Creates the identity. `spki` is the public identity key returned by `Slot::node_keys`.
     pub fn new(slot: Slot, spki: Vec<u8>) -> Self {
         Self { slot, spki, roster: None }
     }
 
-    /// A member has a delegate, once its identity key signed for one.
+    /// Enables falling back to the member's in-memory delegate key while the HSM is unavailable.
     #[must_use]
     pub fn of_member(self, roster: Arc<Roster>) -> Self {
         Self { roster: Some(roster), ..self }

@@ -1,8 +1,8 @@
-//! An installation: nodes whose configurations name one another, and which found a cluster, join it and come
-//! back to it without a person at hand.
+//! Auto-bootstrap: nodes that list each other in their configuration create, join and rejoin a
+//! cluster without an operator.
 //!
-//! What they share is a secret ([`Installation`]). While a cluster runs, [`Unattended`] says whom it admits;
-//! [`next`] says what a node does that has no cluster yet.
+//! The nodes authenticate with a shared secret ([`Installation`]). [`Unattended`] decides which
+//! nodes a running cluster admits, and [`next`] decides what a node without a cluster does.
 
 mod founding;
 mod greeting;

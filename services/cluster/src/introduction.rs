@@ -1,9 +1,9 @@
-//! A member whose key another does not know yet introduces itself.
+//! Introduces this node to members that do not know its key yet.
 //!
-//! A node that was away learns of new members from the log, but the log comes from the leader, and
-//! the leader may be one of them. So whoever is turned away brings the signed statements; they are
-//! worth the same from anybody. A member whose slot is away proves a key in its memory, and brings what
-//! its identity key signed for that one.
+//! A node that was offline learns about new members from the Raft log, but the leader may itself be
+//! new and so be rejected. A rejected member therefore sends the operator-signed member statements,
+//! which are verifiable regardless of the sender. A member whose HSM is unavailable connects with
+//! its in-memory delegate key and sends the delegation signed by its identity key.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,10 +25,11 @@ use crate::roster::{Peer, Roster};
 use crate::whereabouts::Whereabouts;
 
 const LOOK: Duration = Duration::from_secs(2);
-/// Who knows its other key is who answers it.
+/// Poll faster while the HSM is unavailable, because peers reject this node until they have learned
+/// its delegate key.
 const LOOK_WITHOUT_SLOT: Duration = Duration::from_millis(250);
 const CALL: Duration = Duration::from_secs(1);
-/// How often the identity key signs for the key in memory.
+/// How often the identity key re-signs the in-memory delegate key.
 const SIGN: Duration = Duration::from_hours(1);
 
 #[derive(Debug)]
@@ -55,14 +56,14 @@ impl Introducer {
         let introducer = Arc::new(self);
         let mut health = introducer.unwrapper.slot().health();
         let mut signed_at = None::<Instant>;
-        // Who does not answer keeps nobody else waiting.
+        // Contact peers concurrently, so that an unresponsive one does not delay the others.
         let (mut meetings, mut met) = (JoinSet::new(), BTreeSet::new());
         loop {
             let is_healthy = introducer.unwrapper.is_healthy();
             if is_healthy && signed_at.is_none_or(|at| at.elapsed() >= SIGN) {
                 match introducer.delegate().await {
                     Ok(()) => signed_at = Some(Instant::now()),
-                    Err(error) => tracing::debug!(%error, "no key stands for this node's"),
+                    Err(error) => tracing::debug!(%error, "failed to sign this node's delegate key"),
                 }
             }
             for (node, peer) in introducer.roster.peers() {
@@ -86,7 +87,7 @@ impl Introducer {
         }
     }
 
-    /// Has the identity key sign for the key in memory.
+    /// Signs the in-memory delegate key with the identity key in the HSM.
     async fn delegate(&self) -> Result<(), Error> {
         let delegates = self.roster.delegates();
         let key = delegates.own_key().map_err(|error| Error::Internal(error.to_string()))?;
@@ -103,16 +104,16 @@ impl Introducer {
         Ok(())
     }
 
-    /// Every member tells all others where it is, and so holds a connection on which a request can be forwarded
-    /// when it can make no other.
+    /// Announces this node's address to a peer, and introduces this node if it is rejected. This
+    /// also keeps a connection open for forwarding, in case the node later cannot open new ones.
     async fn meet(&self, node: NodeId, peer: &Peer) {
         let asked = self.whereabouts.tell(node).await;
-        // Whoever does not know that this node took another's place, in its slot, takes it for that
-        // one: it answers, and does not take the log.
+        // If this node reuses a removed member's HSM, an outdated peer mistakes it for that member.
+        // The peer then answers RPCs but rejects log entries.
         let mistaken = asked.is_ok() && self.is_in_anothers_slot() && self.lags(node);
         let turned_away = matches!(asked, Err(CallError::NotSent(NotSent::NotAdmitted(_))));
         let is_strange = matches!(asked, Err(CallError::NotSent(NotSent::WrongKey(_))));
-        // Followers of a leader need nobody else to know them.
+        // A follower that has a leader does not need to introduce itself to other members.
         let follows = self.handles.local.leader().is_some() && !self.handles.local.is_leader();
         let told = if is_strange || turned_away && !self.unwrapper.is_healthy() {
             self.exchange_delegates(&peer.peer_address).await
@@ -122,12 +123,12 @@ impl Introducer {
             Ok(())
         };
         if let Err(error) = told {
-            tracing::debug!(%node, %error, "not introduced");
+            tracing::debug!(%node, %error, "failed to introduce this node to a peer");
         }
     }
 
-    /// Each of two members tells the other which key stands for its own. Who answers need not be known: the
-    /// statements are worth nothing to anybody else.
+    /// Exchanges signed delegate keys with a peer. The peer need not be authenticated, because a
+    /// delegation is useless without its private key.
     async fn exchange_delegates(&self, address: &str) -> Result<(), Error> {
         let own = self.roster.delegates().signed().map(Box::new);
         let answer = self.ask(address, &JoinRequest::Delegate(own)).await?;
@@ -148,7 +149,8 @@ impl Introducer {
         trust::decode(&answer).map_err(|error| Error::Internal(error.to_string()))
     }
 
-    /// Whether the slot was that of a member that is removed by now.
+    /// Returns whether this node's identity key previously belonged to a member that has been
+    /// removed.
     fn is_in_anothers_slot(&self) -> bool {
         let Some(own) = self.roster.peer(self.handles.local.node_id()) else { return false };
         let before = |member: &Member| {
@@ -160,7 +162,7 @@ impl Introducer {
         members.is_ok_and(|members| members.iter().any(before))
     }
 
-    /// Whether a member is not known to have the log, as far as this node can tell.
+    /// Returns whether the member is behind the commit index, or its progress is unknown.
     fn lags(&self, node: NodeId) -> bool {
         let status = self.handles.replica.status();
         let has = status.replication.and_then(|matched| matched.get(&node).copied());

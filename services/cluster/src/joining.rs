@@ -1,10 +1,12 @@
-//! How a node becomes a member: it asks with a token, an operator signs, and both sides verify.
+//! The join protocol: a node presents a join token, an operator signs for it, and both sides verify
+//! each other.
 //!
-//! The joiner ([`join`]) trusts nothing but its token, which names the lineage and the digest of the
-//! operators' keys. The cluster ([`Reception`]) trusts the key that the joiner proved in the handshake, and
-//! an operator who compares its fingerprint.
+//! The joining node ([`join`]) trusts only its token, which contains the lineage and a digest of
+//! the operator keys. The cluster ([`Reception`]) trusts the key proved in the TLS handshake, and
+//! the operator who checks its fingerprint.
 //!
-//! A token lets a node ask. It admits nobody, unless operators signed a grant for it.
+//! A token only allows a node to request membership, unless operators have signed an admission
+//! grant for it.
 
 mod admission;
 mod approval;

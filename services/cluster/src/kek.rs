@@ -1,8 +1,9 @@
-//! The key-encrypting key: its epochs, from the making of one to its destruction in every slot.
+//! The lifecycle of the key-encryption key (KEK), from generating an epoch to destroying it in
+//! every HSM.
 //!
-//! There is one ceremony for everything that needs a new epoch. Every node looks at the state, its slot and
-//! the raft membership ([`Observer`]), asks `next_steps` what is to be done, and does it ([`Reconciler`]).
-//! It keeps no plan: whoever leads next goes on from the state.
+//! All KEK changes use one reconciliation loop. Each node reads the replicated state, its HSM slot
+//! and the Raft membership ([`Observer`]), computes `next_steps`, and executes them
+//! ([`Reconciler`]). No plan is kept in memory, so a new leader resumes from the replicated state.
 
 mod believed;
 mod damaged;
@@ -36,7 +37,7 @@ use wrapping::Unwrapper;
 
 use crate::handles::Handles;
 
-/// What operators ask of the KEK.
+/// Handles operator requests to rotate the KEK.
 #[derive(Clone, Debug)]
 pub struct Kek {
     handles: Handles,
@@ -55,7 +56,8 @@ impl Kek {
         Self { handles, unwrapper, observer, maker }
     }
 
-    /// A new KEK in every slot, to which everything is then re-wrapped.
+    /// Starts a KEK rotation. The new KEK is distributed to every HSM, and all keys are then
+    /// rewrapped under it.
     pub async fn rotate(&self, invocation: &mut Invocation) -> Result<Changed<KekEpoch>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         if !self.unwrapper.is_healthy() {

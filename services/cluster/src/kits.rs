@@ -1,7 +1,7 @@
-//! Recovery kits, and what is escrowed to them.
+//! Manages recovery kits: offline key pairs to which every KEK is also wrapped.
 //!
-//! To pin or drop a kit is one record. What follows is the ceremony that everything else ends in: the
-//! reconciler sees that the latest epoch is not wrapped to exactly these kits, and makes a new one.
+//! Adding or removing a kit only writes a record. The reconciler then sees that the latest KEK is
+//! wrapped to a different set of kits, and generates a new one.
 
 use std::sync::Arc;
 
@@ -16,22 +16,24 @@ use crate::kek::check_kit;
 use crate::roster::Roster;
 use crate::unsigned::unsigned;
 
+/// Lists, adds and removes recovery kits.
 #[derive(Clone, Debug)]
 pub struct Kits {
     handles: Handles,
     roster: Arc<Roster>,
 }
 
-/// A kit and what the cluster has wrapped to it.
+/// A recovery kit and the KEKs wrapped to it.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct KitView {
     pub statement: KitStatement,
     pub pinned_at: Time,
-    /// The epochs in use that are wrapped to it, oldest first.
+    /// The KEKs in use that are wrapped to this kit, oldest first.
     pub escrow: Vec<Escrowed>,
 }
 
-/// The KEK of one epoch, wrapped to a kit, and what proves that it is the right one.
+/// A KEK wrapped to a recovery kit, with the canary ciphertext that verifies the KEK after
+/// unwrapping.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Escrowed {
     pub epoch: Epoch,
@@ -46,8 +48,8 @@ impl Kits {
         Self { handles, roster }
     }
 
-    /// The kits with all that a drill needs. What is wrapped to a kit is no secret, but nobody else's
-    /// business either.
+    /// Lists the recovery kits with the wrapped KEKs needed for a recovery drill. The wrapped KEKs
+    /// are not secret, but reading them still requires permission.
     pub async fn list(&self, invocation: &mut Invocation) -> Result<Seen<Vec<KitView>>, Error> {
         let pinned = self.roster.pinned();
         self.handles
@@ -67,8 +69,8 @@ impl Kits {
             .await
     }
 
-    /// Has every epoch from the next on wrapped to a kit. `signatures` are those of operators over
-    /// the statement's bytes, 64 bytes each, one after another.
+    /// Registers a recovery kit, so that every future KEK is wrapped to it. `signatures` is the
+    /// concatenation of the operators' 64-byte signatures over `statement`.
     pub async fn pin(
         &self,
         invocation: &mut Invocation,
@@ -85,19 +87,20 @@ impl Kits {
         let read = match self.roster.pinned().verify_kit(&statement, &signatures) {
             Ok(read) => read,
             Err(refused) => {
-                tracing::warn!(%refused, "a recovery kit is not signed as it must be");
+                tracing::warn!(%refused, "rejected a recovery kit that lacks valid operator signatures");
                 return Err(unsigned(&refused));
             }
         };
         if hsm::check_recipient(&read.public).is_err() {
-            return Err(Error::Invalid("the kit's key is no RSA key of 3072 to 8192 bits".into()));
+            return Err(Error::Invalid("the kit's key must be an RSA key of 3072 to 8192 bits".into()));
         }
         let kit = Kit { statement, signatures, pinned_at: Time::default() };
         let done = self.handles.requests.commit(invocation, permit, PinKit { kit }).await?;
         statement_of(done)
     }
 
-    /// From the next epoch on, which is made at once, nothing is wrapped to it any more.
+    /// Removes a recovery kit. This triggers a KEK rotation, and the new KEK is not wrapped to the
+    /// kit.
     pub async fn unpin(
         &self,
         invocation: &mut Invocation,

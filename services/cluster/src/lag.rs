@@ -1,9 +1,10 @@
-//! When a member counts as caught up with the log.
+//! Defines when a member counts as caught up with the Raft log.
 
-/// Some tens of milliseconds under load.
+/// The number of log entries by which a caught-up member may lag. Under load this is a few tens of
+/// milliseconds.
 pub(crate) const CAUGHT_UP: u64 = 1024;
 
-/// Whether who has the log up to `has` is close enough to its end to lead or to vote.
+/// Returns whether a member at log index `has` is close enough to the commit index to lead or vote.
 pub(crate) fn is_caught_up(has: u64, committed: u64) -> bool {
     has + CAUGHT_UP >= committed
 }

@@ -1,4 +1,4 @@
-//! Who leads next: the voter that can do it best.
+//! Leadership transfer and the choice of the next leader.
 
 mod clocks;
 mod fitness;
@@ -25,6 +25,7 @@ use crate::surveyor::{Silence, Surveyor};
 const HAND_OVER: Duration = Duration::from_secs(3);
 const TRANSFER: Duration = Duration::from_secs(5);
 
+/// Transfers leadership to the most suitable voter.
 #[derive(Clone, Debug)]
 pub struct Leadership {
     handles: Handles,
@@ -37,17 +38,17 @@ impl Leadership {
         Self { handles, surveyor, clocks: Clocks::default() }
     }
 
-    /// Whether this node leads.
+    /// Returns whether this node is the Raft leader.
     pub fn is_here(&self) -> bool {
         self.handles.local.is_leader()
     }
 
-    /// The term and the leader, as this node knows them.
+    /// Subscribes to this node's view of the current term and leader.
     pub fn watch(&self) -> watch::Receiver<Option<(u64, NodeId)>> {
         self.handles.local.watch_leader()
     }
 
-    /// Has another voter lead: the one named, or the one that can do it best.
+    /// Transfers leadership to `to`, or to the most suitable voter if `to` is `None`.
     pub async fn transfer(
         &self,
         invocation: &mut Invocation,
@@ -71,7 +72,7 @@ impl Leadership {
                 let status = self.surveyor.statuses().await.remove(&node);
                 if let Some(why) = unfit(seen.value, status) {
                     return Err(Error::WrongState(
-                        format!("node {node} can not lead: {why}").into(),
+                        format!("node {node} cannot lead: {why}").into(),
                     ));
                 }
                 node
@@ -86,33 +87,36 @@ impl Leadership {
         Ok(Seen { value: to, index: seen.index })
     }
 
-    /// Has a voter lead in the place of this node, and says why where it does not come to that.
+    /// Transfers leadership to `node`, and converts a failure into an error for the caller.
     pub(crate) async fn yield_to(&self, node: NodeId, until: Instant) -> Result<(), Error> {
         let done = self.handles.replica.transfer_leader(node, until).await;
         done.map_err(|error| match error {
             TransferError::NotLeader { leader } => Error::NotLeader { leader },
             TransferError::NotVoter(node) => {
-                Error::WrongState(format!("node {node} can not lead: it does not vote").into())
+                Error::WrongState(format!("node {node} cannot lead: it does not vote").into())
             }
             TransferError::Timeout => Error::OutcomeUnknown,
             TransferError::Stopped => Error::ShuttingDown,
         })
     }
 
-    /// Has the voter that can do it best lead; `None` where there is none, or it did not come to it.
+    /// Transfers leadership to the most suitable voter. Returns `None` if there is none or the
+    /// transfer fails.
     pub async fn hand_over(&self) -> Option<NodeId> {
         let node = self.fit_successor().await?;
         self.hand_over_to(node).await
     }
 
-    /// Without its slot a node proves its identity to nobody, so it may be unable to ask the others how
-    /// they are, and still be heard on the connections that are open. Any of them is a better leader.
+    /// Transfers leadership to a voter whose status is unknown. A leader with a failed HSM may be
+    /// unable to open connections to poll its peers, while its existing Raft connections still
+    /// work. Any other voter is then a better leader.
     pub(crate) async fn hand_over_unasked(&self) -> Option<NodeId> {
         let node = self.successor(|_, seen| seen.is_none()).await?;
         self.hand_over_to(node).await
     }
 
-    /// For a leader whose own clock is wrong.
+    /// Transfers leadership to a healthy voter with an accurate clock. Used when the leader's own
+    /// clock is skewed.
     async fn hand_over_to_right_clock(&self) -> Option<NodeId> {
         let suits = |node, seen: Option<&NodeStatus>| {
             !self.clocks.is_wrong(node) && seen.is_some_and(|seen| seen.fit)
@@ -128,13 +132,13 @@ impl Leadership {
             Ok(()) => Some(node),
             Err(TransferError::NotLeader { leader: Some(other) }) => Some(other),
             Err(error) => {
-                tracing::warn!(to = node.0, %error, "the leadership was not taken over");
+                tracing::warn!(to = node.0, %error, "the leadership transfer failed");
                 None
             }
         }
     }
 
-    /// The voter that could lead best: fit by its own word, and with the most of the log.
+    /// Returns the most up-to-date voter that reports itself fit to lead.
     pub(crate) async fn fit_successor(&self) -> Option<NodeId> {
         self.successor(|_, seen| seen.is_some_and(|seen| seen.fit)).await
     }
@@ -158,7 +162,7 @@ impl Leadership {
     }
 }
 
-/// Why a member should not lead, and what changes that.
+/// Explains why a member should not lead and how to fix that. Returns `None` if it can lead.
 fn unfit(
     standing: Option<Standing>,
     status: Option<Result<NodeStatus, Silence>>,

@@ -1,13 +1,14 @@
-//! A member that is told to end, and the leader that lets one go at a time.
+//! Coordinates drains, so that stopping nodes never costs the cluster its quorum.
 //!
-//! Whoever orchestrates the nodes ends them without asking whether the cluster can spare them. A node
-//! that is told so goes on voting and serving until the leader lets it go; `spare` says when. Who was
-//! let go is known by that member's own word, so a leader that was just elected knows it too.
+//! An orchestrator stops nodes without regard to the quorum. A node that is asked to drain
+//! therefore keeps voting and serving until the leader grants permission to stop (see `spare`).
+//! Each member reports its own grant, so a new leader learns of earlier ones.
 //!
-//! Two are not let go by two leaders: a leader asks all members before it decides and proves afterwards
-//! that it still leads, and a member takes no other word than that of the leader that asked it last.
+//! Two leaders cannot issue conflicting grants. A leader polls all members before deciding and
+//! confirms its leadership afterwards, and a member accepts a grant only from the node that polled
+//! it last.
 //!
-//! Nothing here ends a node, and nothing keeps it from ending: that is up to whoever told it.
+//! Grants are advisory: this module neither stops a node nor prevents it from stopping.
 
 mod book;
 mod seats;
@@ -29,6 +30,7 @@ use crate::messenger::{Leader, Messenger};
 use crate::protocol::{Errand, Intent, Leave, LeavingAnswer, LeavingErrand, Waits};
 use crate::surveyor::{FAN_OUT, Surveyor};
 
+/// Requests permission for this node to stop and, on the leader, grants it to others.
 #[derive(Clone, Debug)]
 pub struct Leaving {
     handles: Handles,
@@ -37,7 +39,7 @@ pub struct Leaving {
     surveyor: Surveyor,
     leadership: Leadership,
     scaling: Scaling,
-    /// Held while it is decided: of two that ask at once one is first.
+    /// Locked during each decision, so that concurrent drain requests are serialized.
     book: Arc<tokio::sync::Mutex<Book>>,
 }
 
@@ -53,15 +55,15 @@ impl Leaving {
         Self { handles, messenger, condition, surveyor, leadership, scaling, book: Arc::default() }
     }
 
-    /// This node is told to end: may it? The error says whom or what it waits for, and the way out.
-    /// Who does not ask again within some seconds is an ordinary node again.
+    /// Requests permission for this node to stop. The error explains what blocks the drain and how
+    /// to resolve it. The request expires unless the caller repeats it every few seconds.
     pub async fn leave(&self) -> Result<(), Waits> {
         let notice = self.condition.notice();
         notice.tell();
         if notice.is_let_go() || !self.is_voter() {
             return Ok(());
         }
-        // Who does not lead is easier to spare.
+        // Hand over leadership first, since stopping a follower is less disruptive.
         if self.handles.local.is_leader()
             && let Some(successor) = self.leadership.fit_successor().await
         {
@@ -73,14 +75,14 @@ impl Leaving {
         };
         let waits = match answer {
             Ok(LeavingAnswer::Go { by }) if notice.go_by_word_of(by) => {
-                tracing::info!(%by, "this node may end");
+                tracing::info!(%by, "this node may now stop");
                 return Ok(());
             }
             Ok(LeavingAnswer::Wait(waits)) => waits,
             Ok(LeavingAnswer::Go { .. } | LeavingAnswer::Standing(_)) => {
-                because("another node leads since")
+                because("the leader has changed")
             }
-            Err(error) => because(&format!("the leader does not say whether it may: {error}")),
+            Err(error) => because(&format!("the leader did not answer the drain request: {error}")),
         };
         notice.wait(waits.clone());
         Err(waits)
@@ -95,7 +97,7 @@ impl Leaving {
         }
     }
 
-    /// Members that were told to end, and what each waits for.
+    /// Returns the draining members and what blocks each from stopping.
     pub(crate) async fn told(&self) -> BTreeMap<NodeId, Waits> {
         let mut said = self.heard(|| Errand::Leaving(LeavingErrand::Look)).await;
         said.insert(self.handles.local.node_id(), self.said());
@@ -129,7 +131,7 @@ impl Leaving {
         self.condition.notice().said(self.condition.is_draining())
     }
 
-    /// On the leader: whether a member may end.
+    /// Decides on the leader whether a member may stop.
     async fn decide(&self, asks: NodeId) -> Result<LeavingAnswer, Error> {
         let mut book = self.book.lock().await;
         if !self.handles.local.is_leader() {
@@ -149,7 +151,7 @@ impl Leaving {
             }
             Verdict::Waits(missing) => return Ok(LeavingAnswer::Wait(seats.in_words(missing))),
         }
-        tracing::info!(node = %asks, "a member that is told to end may do so");
+        tracing::info!(node = %asks, "granted a member permission to stop");
         Ok(LeavingAnswer::Go { by: self.handles.local.node_id() })
     }
 
@@ -171,12 +173,13 @@ impl Leaving {
         Ok(is_removed.then(|| because("it is no longer expected, and is being removed first")))
     }
 
-    /// Where nobody leads, or a member whose program does not know the question.
+    /// Decides locally whether this node may stop. Used when there is no leader, or the leader's
+    /// release does not support drain requests.
     async fn decide_alone(&self) -> Result<LeavingAnswer, Error> {
         let mut book = self.book.lock().await;
         let me = self.handles.local.node_id();
         let mut seats = self.seats(&mut book).await?;
-        // Nobody says who is first: the lowest is.
+        // Without a leader to order concurrent drains, the lowest node ID goes first.
         for seat in seats.halves.iter_mut().flatten() {
             if seat.intent == Intent::Told && seat.node < me {
                 seat.intent = Intent::Goes;
@@ -191,12 +194,13 @@ impl Leaving {
                 self.handles
                     .local
                     .leader()
-                    .map_or("no node leads", |_| "the leader does not say whether it may"),
+                    .map_or("no node leads", |_| "the leader did not answer the drain request"),
             ))),
         }
     }
 
-    /// Every voter as it stands now. From here on no member takes the word of who asked before.
+    /// Polls the health and drain status of every voter. Once polled, members reject drain grants
+    /// from any earlier leader.
     async fn seats(&self, book: &mut Book) -> Result<Seats, Error> {
         self.condition.notice().asked_by(self.handles.local.node_id());
         let heard = self.heard(|| Errand::Leaving(LeavingErrand::Standing));
@@ -207,7 +211,8 @@ impl Leaving {
         Ok(Seats::of(&survey, &said, book))
     }
 
-    /// What the other members say of their leaving. Older programs do not know the question.
+    /// Polls the other members for their drain status. Members on older releases do not support the
+    /// RPC and are omitted.
     async fn heard(&self, errand: fn() -> Errand) -> BTreeMap<NodeId, Leave> {
         let said = self.messenger.errand_to_others(errand, FAN_OUT).await.into_iter();
         said.filter_map(|(node, answer)| match answer {

@@ -1,8 +1,8 @@
-//! The cluster's own life: its beginning, its members, its KEK, its CA, its leadership, its backups.
+//! Cluster management: bootstrap, membership, the KEK, the CA, leadership and backups.
 //!
-//! [`ClusterServices`] puts small services together, each of which owns its state. What runs by itself is a loop of
-//! one of them: it gathers facts, asks a plain function what is next, and does that. None remembers anything
-//! that the state does not say again, so a loop may be lost with its node at any point.
+//! [`ClusterServices`] combines small services that each own their state. Background work runs in
+//! reconciliation loops, which observe the cluster, call a pure function to choose the next step,
+//! and execute it. All progress is in the replicated state, so a node may crash at any point.
 #![forbid(unsafe_code)]
 
 mod answering;

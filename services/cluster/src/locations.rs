@@ -1,8 +1,9 @@
-//! Where members are, as this node found out by itself.
+//! Member addresses that this node has discovered and verified itself.
 //!
-//! The log says where a member was when a leader wrote it down. A member that moved tells every other one,
-//! and each looks for itself, so that they find one another again without a leader. What a copy of a
-//! member's disk tells is not believed while the member itself answers where it was.
+//! Updating an address in the Raft log needs a leader. A member that moves therefore also announces
+//! its address to every peer, and each peer verifies it, so members can reconnect without a leader.
+//! An announcement from a clone of a member's disk is rejected while the original still responds at
+//! its old address.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -16,27 +17,29 @@ use crate::protocol::{Here, Located, ProcessId};
 #[derive(Debug, Default)]
 pub(crate) struct Locations {
     others: Mutex<BTreeMap<NodeId, Seen>>,
-    /// Some other member reached this node where it says that it is.
+    /// Whether any other member has reached this node at its advertised address.
     own_confirmed: AtomicBool,
 }
 
 #[derive(Clone, Debug)]
 struct Seen {
     here: Here,
-    /// What the state said at that time: a later move that a leader wrote down counts more.
+    /// The member's address in the replicated state at discovery time. If that changes later, it
+    /// overrides the discovered address.
     written: String,
 }
 
-/// Who answers at an address with the key of a member.
+/// The result of probing an address for a process that holds a member's key.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Found {
     Nobody,
     Process(ProcessId),
-    /// Its program does not know the question.
+    /// The member responded, but its release is too old to report a process ID.
     Unnamed,
 }
 
-/// `told` is the process that says where it is.
+/// Classifies an address announcement, given the announcing process's ID and probes of the member's
+/// old and new addresses.
 pub(crate) fn judge(told: Option<ProcessId>, at_known: Found, at_told: Found) -> Located {
     let is_another = match (at_known, told) {
         (Found::Nobody, _) | (_, None) => false,
@@ -52,14 +55,15 @@ pub(crate) fn judge(told: Option<ProcessId>, at_known: Found, at_told: Found) ->
 }
 
 impl Locations {
-    /// Where a member is, if this node knows better than what is `written`.
+    /// Returns the member's discovered address, unless its address in the replicated state has
+    /// changed since the discovery.
     pub(crate) fn address(&self, node: NodeId, written: &str) -> Option<String> {
         let others = lock(&self.others);
         let seen = others.get(&node).filter(|seen| seen.written == written)?;
         Some(seen.here.peer_address.clone())
     }
 
-    /// Whether this process was reached there before.
+    /// Returns whether this process and address have already been verified.
     pub(crate) fn knows(&self, node: NodeId, here: &Here) -> bool {
         lock(&self.others).get(&node).is_some_and(|seen| seen.here == *here)
     }

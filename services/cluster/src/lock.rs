@@ -1,4 +1,5 @@
-//! A lock whose holder panicked is taken over: what it guards is replaced as a whole, never half changed.
+//! Locks a mutex and ignores poisoning. The guarded values are always replaced whole, so a panic
+//! cannot leave them half updated.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,4 +1,4 @@
-//! What operators do to members: take them out, keep them from leading, let them lead again.
+//! Operator actions on members: remove, cordon and uncordon.
 
 mod margin;
 
@@ -18,9 +18,10 @@ use crate::surveyor::Surveyor;
 
 const LEAVE: Duration = Duration::from_secs(5);
 const TRANSFER: Duration = Duration::from_secs(5);
-/// Keys counted on one view.
+/// The number of keys counted per read of the state.
 const COUNTED: usize = 1_000;
 
+/// Removes, cordons and uncordons members.
 #[derive(Clone, Debug)]
 pub struct Members {
     pub(crate) handles: Handles,
@@ -29,20 +30,22 @@ pub struct Members {
     pub(crate) unattended: Unattended,
 }
 
-/// Why a node is taken out. With `force` it is, though the cluster could then survive no further loss.
+/// Why a node is being removed. `force` allows the removal even if the cluster could then tolerate
+/// no further failure.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Departure {
     Removed {
         force: bool,
     },
-    /// Its slot is in other hands.
+    /// The node's HSM was lost or stolen.
     Lost {
         force: bool,
     },
 }
 
 impl Members {
-    /// Takes a node out for good: out of the roster at once, out of the KEK with the next epoch.
+    /// Removes a node permanently. Peers reject it immediately, and it does not receive the next
+    /// KEK.
     pub async fn remove(
         &self,
         invocation: &mut Invocation,
@@ -53,14 +56,14 @@ impl Members {
         self.depart(invocation, node, Departure::Removed { force }, change).await
     }
 
-    /// Takes a node out whose slot is in other hands.
+    /// Removes a node whose HSM was lost or stolen.
     pub async fn evict_lost(
         &self,
         invocation: &mut Invocation,
         node: NodeId,
         force: bool,
     ) -> Result<Changed<Member>, Error> {
-        // Nobody who may not has every key counted.
+        // Authorize first, so that an unauthorized caller cannot trigger a scan of all keys.
         self.handles.requests.authorize::<ChangeCluster>(invocation).await?.spend();
         let keys = self.count_keys().await?;
         self.depart(invocation, node, Departure::Lost { force }, EvictLost { node, keys }).await
@@ -80,7 +83,8 @@ impl Members {
         }
     }
 
-    /// What `change` does to a node is to take it out; a slot that is lost may be of one that is out.
+    /// Checks that removing the node is safe, then commits `change`. An HSM can be reported lost
+    /// even if its node was already removed.
     async fn depart<C>(
         &self,
         invocation: &mut Invocation,
@@ -99,7 +103,8 @@ impl Members {
             self.handles.requests.decide::<ChangeCluster, _>(invocation, find).await?;
         let lost = matches!(departure, Departure::Lost { .. });
         if seen.value.standing == Standing::Removed {
-            // The log knows whether it was this very request that did it.
+            // Propose anyway: if this is a retry of the request that removed the node, the state
+            // machine replays the original result.
             let done = self.handles.requests.propose(invocation, permit, change).await?;
             if lost {
                 return Ok(done?);
@@ -110,7 +115,7 @@ impl Members {
         if let Some(why) = loses(&survey.halves, node)
             && (why == Loss::LastVoter || !(force || lost && why == Loss::Margin))
         {
-            let though = if why == Loss::LastVoter { "" } else { "; `force` removes it though" };
+            let though = if why == Loss::LastVoter { "" } else { "; use `force` to remove it anyway" };
             return Err(Error::WrongState(format!("{why}{though}").into()));
         }
         if !invocation.dry_run {
@@ -119,14 +124,15 @@ impl Members {
         self.handles.requests.commit(invocation, permit, change).await
     }
 
-    /// What has to be done while the node still takes part.
+    /// Performs the removal steps that must happen while the node is still a member.
     async fn prepare_departure(
         &self,
         halves: &[Vec<Voter>],
         node: NodeId,
         force: bool,
     ) -> Result<(), Error> {
-        // Others refuse a removed leader at once, so it lets another lead first, who removes it.
+        // Peers reject a removed node immediately, so a leader first transfers leadership and lets
+        // its successor remove it.
         if node == self.handles.local.node_id() {
             if let Some(successor) = self.leadership.fit_successor().await {
                 self.leadership.yield_to(successor, Instant::now() + TRANSFER).await?;
@@ -138,26 +144,27 @@ impl Members {
                 ));
             }
         }
-        // What a person takes out stays out: it has the shared secret, and would be back in a moment.
+        // Disable automatic admission. The removed node still has the shared secret and would
+        // otherwise rejoin immediately.
         if self.unattended.end_grant(Instant::now() + LEAVE).await? {
             tracing::warn!(
                 %node,
-                "a person removes a member: expected members are admitted without a person no more, \
-                 until an operator runs `strongroom init --renew-grant`"
+                "a member is being removed manually: automatic admission is disabled until an \
+                 operator runs `strongroom init --renew-grant`"
             );
         }
-        // Cut off, it acknowledges nothing; where the others can not change the voters without it, they
-        // are changed while it still takes part.
+        // If the Raft membership change needs this node for its quorum, make the change now, before
+        // removal disconnects the node.
         if needed_to_leave(halves, node) {
             let left = self.handles.replica.remove(node, Instant::now() + LEAVE).await;
             left.map_err(|error| {
-                Error::WrongState(format!("the voters do not change: {error}").into())
+                Error::WrongState(format!("cannot change the voters: {error}").into())
             })?;
         }
         Ok(())
     }
 
-    /// A cordoned node takes part, but does not lead.
+    /// Cordons a node: it keeps voting and serving, but avoids becoming the leader.
     pub async fn cordon(
         &self,
         invocation: &mut Invocation,

@@ -1,4 +1,4 @@
-//! Asks other members, one or all at once, on the forward lane.
+//! Sends RPCs to one or all other members over the forward channel.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::protocol;
 use crate::protocol::{ERRAND_PREFIX, Errand, LANE_PREFIX, Message, Reply, unexpected};
 use crate::roster::Roster;
 
-/// For what the leader must do for a member.
+/// The timeout for a request that the leader executes on a member's behalf.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Clones ask over the same connections.
+/// The RPC client for other members. Clones share connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Messenger {
     handles: Handles,
@@ -26,7 +26,7 @@ pub(crate) struct Messenger {
     roster: Arc<Roster>,
 }
 
-/// Where the node is that leads.
+/// Whether the leader is this node or another one.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Leader {
     Here,
@@ -38,7 +38,7 @@ impl Messenger {
         Self { handles, peers, roster }
     }
 
-    /// What only the leader does is done here, or asked of it there.
+    /// Locates the leader, so that the caller can either act locally or send an RPC.
     pub(crate) fn leader(&self) -> Result<Leader, Error> {
         match self.handles.local.leader() {
             None => Err(Error::NotLeader { leader: None }),
@@ -47,12 +47,12 @@ impl Messenger {
         }
     }
 
-    /// Waits until this node's state holds everything that was acknowledged anywhere before: what is
-    /// then read here is as good as read at the leader.
+    /// Waits until this node has applied every write acknowledged before the call. Local reads are
+    /// then as fresh as reads on the leader.
     pub(crate) async fn follow(&self, until: Instant) -> Result<(), Error> {
         const LOOK_AGAIN: Duration = Duration::from_millis(20);
         loop {
-            // Whatever it is, a barrier that did not come about did nothing.
+            // A failed read barrier has no side effects, so any error can be retried.
             if let Ok(index) = self.barrier().await {
                 return Ok(self.handles.local.applied(index, until).await?);
             }
@@ -74,7 +74,7 @@ impl Messenger {
         }
     }
 
-    /// Asks a member.
+    /// Sends a request to a member, and converts failure responses into errors.
     pub(crate) async fn ask(
         &self,
         node: NodeId,
@@ -100,7 +100,7 @@ impl Messenger {
         }
     }
 
-    /// Asks every other member the same at once, each with a limit.
+    /// Sends a request to all other members concurrently, each with the timeout `limit`.
     pub(crate) async fn ask_others(
         &self,
         message: fn() -> Message,
@@ -114,7 +114,7 @@ impl Messenger {
         asked.join_all().await
     }
 
-    /// How long a message takes to each other member and back; who does not answer is left out.
+    /// Measures the round-trip time to each other member. Members that do not respond are omitted.
     pub(crate) async fn round_trips(&self, limit: Duration) -> Vec<(NodeId, Duration)> {
         let mut asked = JoinSet::new();
         for node in self.others() {
@@ -136,10 +136,10 @@ impl Messenger {
     ) -> Result<Reply, CallError> {
         let reply = self.send(node, LANE_PREFIX, trust::encode(message), limit).await?;
         trust::decode(&reply)
-            .map_err(|error| Refusal::Invalid(format!("its answer: {error}")).into())
+            .map_err(|error| Refusal::Invalid(format!("malformed response: {error}")).into())
     }
 
-    /// Sends a member on an errand. `T` is what the errand's kind answers.
+    /// Sends an RPC to a member. `T` is the response type of that RPC.
     pub(crate) async fn errand<T: DeserializeOwned>(
         &self,
         node: NodeId,
@@ -149,7 +149,8 @@ impl Messenger {
         protocol::read(&answer.map_err(|error| failed(node, &error))?)
     }
 
-    /// Sends a member on an errand, for whoever concludes something from its silence.
+    /// Sends an RPC with a custom timeout and returns the transport error, for callers that need to
+    /// know why it failed.
     pub(crate) async fn errand_within<T: DeserializeOwned>(
         &self,
         node: NodeId,
@@ -160,8 +161,8 @@ impl Messenger {
         protocol::read(&answer).map_err(|error| Refusal::Unavailable(error.to_string()).into())
     }
 
-    /// Sends every other member on the same errand at once, each with a limit. Who does not answer, or
-    /// runs a program that does not know the errand, is left out.
+    /// Sends an RPC to all other members concurrently. Members that time out or do not support the
+    /// RPC are omitted.
     pub(crate) async fn errand_to_others<T: DeserializeOwned>(
         &self,
         errand: fn() -> Errand,
@@ -180,7 +181,7 @@ impl Messenger {
         answers.filter_map(|(node, answer)| Some((node, read(answer)?))).collect()
     }
 
-    /// When anything last came from a member.
+    /// Returns when this node last received anything from the member.
     pub(crate) fn last_heard(&self, node: NodeId) -> Option<Time> {
         let ago = self.peers.last_heard(node.0)?.elapsed();
         let ago = u64::try_from(ago.as_millis()).unwrap_or(u64::MAX);

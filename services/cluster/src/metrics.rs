@@ -1,18 +1,20 @@
-//! What is counted and measured of the members, the leadership, the KEK and backups.
+//! Metrics for membership, leadership, the KEK and backups.
 
 use telemetry::{Counter, Each, Gauge, Histogram, Open, buckets};
 
 use crate::condition::Setting;
 
 telemetry::label! {
-    /// How the download of a backup ended.
+    /// The outcome of a backup download.
     Download in "outcome" { Whole = "whole", Broken = "broken" }
 }
 
 telemetry::metrics! {
-    /// How many nodes the cluster can lose at once, from now, and still serve. Only on the leader.
+    /// The number of additional node failures that the cluster can tolerate. Reported only by the
+    /// leader.
     SURVIVES_NODES: Open<Gauge> = "strongroom_survives_nodes";
-    /// How many zones the cluster can lose at once, from now, and still serve. Only on the leader.
+    /// The number of additional zone failures that the cluster can tolerate. Reported only by the
+    /// leader.
     SURVIVES_ZONES: Open<Gauge> = "strongroom_survives_zones";
     /// The number of nodes that vote. Only on the leader.
     VOTERS: Open<Gauge> = "strongroom_voters";
@@ -20,28 +22,30 @@ telemetry::metrics! {
     MEMBER_UP: Open<Gauge> = "strongroom_member_up" by ["node"];
     /// Committed log entries that a node lacks. Only on the leader.
     MEMBER_LAG: Open<Gauge> = "strongroom_member_lag_entries" by ["node"];
-    /// The time that a message takes to a node and back, the least of half a minute. Only on the leader.
+    /// The minimum round-trip time to a node over the last 30 seconds. Reported only by the leader.
     MEMBER_ROUND_TRIP: Open<Gauge> = "strongroom_member_round_trip_seconds" by ["node"];
-    /// 1 for a setting of this node that does not work and stops nothing, 0 once it works again.
+    /// 1 while this node has a non-fatal problem with the setting, otherwise 0.
     WARNINGS: Each<Setting, Gauge> = "strongroom_warnings";
     /// 1 on a leader that cannot use its HSM slot.
     CARETAKER: Gauge = "strongroom_caretaker";
 
     /// The active epoch of the KEK.
     KEK_EPOCH: Gauge = "strongroom_kek_epoch";
-    /// The age of the active epoch, by the time of the log.
+    /// The age of the active KEK, measured by the replicated clock.
     KEK_AGE_SECONDS: Gauge = "strongroom_kek_age_seconds";
-    /// All blobs ever wrapped under the active epoch.
+    /// The total number of wrap operations performed with the active KEK.
     KEK_WRAPS: Gauge = "strongroom_kek_wraps";
-    /// Blobs that this node moved to another epoch while it led.
+    /// Key versions that this node rewrapped under a newer KEK while it was the leader.
     KEK_REWRAPPED: Counter = "strongroom_kek_rewrapped_total";
-    /// Key versions that are still wrapped under earlier epochs.
+    /// Key versions that are still wrapped under an older KEK.
     KEK_OUTGOING_VERSIONS: Gauge = "strongroom_kek_outgoing_versions";
-    /// Key versions under earlier epochs that did not open on this node while it led.
+    /// Key versions under an older KEK that this node failed to unwrap while it was the leader.
     KEK_DAMAGED_VERSIONS: Gauge = "strongroom_kek_damaged_versions";
-    /// Key versions that a lost HSM can open with a copy of the log, summed over all lost HSMs.
+    /// Key versions that a lost HSM could decrypt from a copy of the Raft log, summed over all lost
+    /// HSMs.
     EXPOSED_VERSIONS: Gauge = "strongroom_exposed_versions";
-    /// Keys, up to 100, that a lost HSM exposes and whose owners have neither marked them compromised nor accepted it.
+    /// Keys exposed by a lost HSM whose owners have neither marked them compromised nor accepted
+    /// the risk. Capped at 100.
     EXPOSED_KEYS: Gauge = "strongroom_exposed_keys";
     /// The number of keys when the cluster was restored or recovered.
     SUCCESSION_KEYS: Gauge = "strongroom_succession_keys";
@@ -56,6 +60,6 @@ telemetry::metrics! {
     BACKUP_FAILURES: Counter = "strongroom_backup_failures_total";
     /// The duration of scheduled backups, including the time to read them back.
     BACKUP_SECONDS: Histogram = "strongroom_backup_seconds" in buckets::WHOLE_STATE;
-    /// Backups that callers downloaded from this node: `whole`, `broken`.
+    /// Backup downloads from this node, by outcome: `whole` (completed) or `broken` (interrupted).
     BACKUP_STREAMS: Each<Download, Counter> = "strongroom_backup_streams_total";
 }

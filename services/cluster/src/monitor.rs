@@ -1,7 +1,8 @@
-//! Shows in the metrics how the members are, as `GET /v1/cluster` does, and logs who falls silent.
+//! Publishes the member status from `GET /v1/cluster` as metrics, and logs when members become
+//! unreachable.
 //!
-//! The leader asks them, and only the leader shows it: a node that was cut off would go on showing what
-//! was true before.
+//! Only the leader polls and publishes, because a partitioned node would keep exporting stale
+//! values.
 
 use std::collections::BTreeMap;
 
@@ -16,10 +17,11 @@ use crate::metrics::{
 use crate::round_trips::RoundTrips;
 use crate::surveyor::{NodeView, Survey, Surveyor};
 
-/// Each look is a message to every member. Who waits for a new one to be reached reads the log.
+/// How often the leader polls every member. Each poll costs an RPC per member, but an operator
+/// watching the log for a new member should not wait long.
 const LOOK: LongWait = LongWait::from_secs(5);
 
-/// Who was shown, and whether they answered.
+/// Whether each member, by name, responded to the previous poll.
 type Shown = BTreeMap<String, bool>;
 
 #[derive(Debug)]
@@ -51,7 +53,7 @@ impl Monitor {
     }
 }
 
-/// Says who answers no more, or never did, and who answers again.
+/// Logs members that have become unreachable, or reachable again, since the previous poll.
 fn log(survey: Option<&Survey>, before: &Shown) {
     for NodeView { node, name, peer_address, silence, .. } in
         survey.into_iter().flat_map(|survey| &survey.nodes)
@@ -66,7 +68,7 @@ fn log(survey: Option<&Survey>, before: &Shown) {
     }
 }
 
-/// Replaces what was shown.
+/// Updates the per-member metrics, and removes those of members that have left.
 fn show(survey: Option<&Survey>, before: &Shown) -> Shown {
     let nodes = survey.map_or(&[][..], |survey| &survey.nodes);
     let now: Shown = nodes.iter().map(|node| (node.name.clone(), node.status.is_some())).collect();

@@ -1,7 +1,7 @@
-//! The operators hand over to others.
+//! Rotation of the operator keys.
 //!
-//! What is signed is made on an operator's machine from what is told here, and verified here and by
-//! every node before it is followed.
+//! An operator builds and signs the change on their own machine, from data that this service
+//! returns. The leader and then every node verify the signatures before trusting the new keys.
 
 use std::sync::Arc;
 
@@ -15,21 +15,22 @@ use crate::handles::Handles;
 use crate::roster::Roster;
 use crate::unsigned::unsigned;
 
+/// Shows and replaces the cluster's operator keys.
 #[derive(Clone, Debug)]
 pub struct OperatorRotation {
     handles: Handles,
     roster: Arc<Roster>,
 }
 
-/// The operators, and what they signed for that is in force.
+/// The current operator keys and the signed statements that are still in effect.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct OperatorsView {
     pub lineage: model_types::Lineage,
-    /// How often they changed.
+    /// The number of times that the operator keys have been rotated.
     pub number: u32,
     pub operators: Operators,
-    /// The signed bytes about each member and each recovery kit: what the next operators have to stand
-    /// by.
+    /// The signed statement of each member. New operators must endorse these, and those in `kits`,
+    /// for them to stay valid.
     pub members: Vec<Vec<u8>>,
     pub kits: Vec<Vec<u8>>,
 }
@@ -57,8 +58,8 @@ impl OperatorRotation {
             .await
     }
 
-    /// Hands over. `signatures` are those of the operators before and of every one after, 64 bytes
-    /// each, one after another.
+    /// Replaces the operator keys. `signatures` is the concatenation of 64-byte signatures from
+    /// enough current operators and from every new one.
     pub async fn rotate(
         &self,
         invocation: &mut Invocation,
@@ -73,14 +74,14 @@ impl OperatorRotation {
         let pinned = self.roster.pinned();
         let verified = trust::verify_link(pinned.lineage, pinned.number, &pinned.operators, &link);
         if let Err(refused) = verified {
-            tracing::warn!(%refused, "a change of the operators is not signed as it must be");
+            tracing::warn!(%refused, "rejected an operator change that lacks valid signatures");
             if refused == trust::Refused::NoLink {
                 return Err(Error::WrongState(refused.to_string().into()));
             }
             if refused != trust::Refused::NotProved {
                 return Err(unsigned(&refused));
             }
-            // Each of the new ones has to sign.
+            // Every new operator must sign, to prove possession of their key.
             let new = &read.after.keys;
             let signed = |key: &&[u8; 32]| link.signatures.iter().any(|it| it.by == **key);
             return Err(Error::TooFewSigners {
@@ -92,7 +93,7 @@ impl OperatorRotation {
     }
 }
 
-/// Everybody who may sign a change: those before and those after.
+/// Returns the keys that may sign an operator change: those of the old and the new operators.
 fn signers(read: &OperatorsStatement) -> Vec<[u8; 32]> {
     let mut keys: Vec<[u8; 32]> = [&read.before.keys[..], &read.after.keys[..]].concat();
     keys.sort_unstable();

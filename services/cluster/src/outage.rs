@@ -41,7 +41,8 @@ impl OutageReporter {
         }
     }
 
-    /// A node that has not joined yet, or was removed, has its own explanation.
+    /// Returns whether to report a missing leader. Nodes that have not joined yet or were removed
+    /// report their own messages instead.
     fn is_leaderless(&self) -> bool {
         self.condition.health().leader.is_none()
             && self.condition.outside().is_none()
@@ -54,7 +55,8 @@ impl OutageReporter {
         let (mut logged, mut log_again) = (None, began + LOG_INTERVAL);
         while self.is_leaderless() {
             let lost_quorum = self.lost_quorum().await;
-            // With a quorum, this is normally an election or a DNS cache, and ends by itself.
+            // Log a lost quorum immediately. If a quorum is reachable, the cause is usually an
+            // election or a stale DNS cache, and resolves itself.
             let is_new_loss = lost_quorum.is_some() && lost_quorum != logged;
             let why = lost_quorum.unwrap_or_else(|| NO_LEADER.to_owned());
             if is_new_loss || Instant::now() >= log_again {
@@ -70,7 +72,8 @@ impl OutageReporter {
         }
     }
 
-    /// A joint configuration needs a majority of each of its two sets of voters.
+    /// Describes the outage if this node cannot reach a quorum. A joint configuration needs a
+    /// majority in both voter sets.
     async fn lost_quorum(&self) -> Option<String> {
         let statuses = self.surveyor.statuses().await;
         let is_silent = |node: &&NodeId| !statuses.get(node).is_some_and(Result::is_ok);

@@ -1,4 +1,4 @@
-//! What the cluster looks like: the leader's view, and what each member says of itself.
+//! Builds the cluster status from the leader's state and the reports of the members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,6 +25,7 @@ use crate::protocol::{NodeRecovery, Waits};
 use crate::roster::Roster;
 use crate::surveyor::{FAN_OUT, NodeView, Surveyor};
 
+/// Serves the cluster status.
 #[derive(Clone, Debug)]
 pub struct Overview {
     pub(crate) follow_ups: FollowUps,
@@ -38,7 +39,7 @@ pub struct Overview {
     pub(crate) unattended: Unattended,
 }
 
-/// All that `GET /v1/cluster` shows.
+/// The data behind `GET /v1/cluster`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct ClusterStatus {
     pub cluster: ClusterId,
@@ -47,66 +48,69 @@ pub struct ClusterStatus {
     pub term: u64,
     pub commit_index: u64,
     pub format: u16,
-    /// A newer format that a member reads, and who holds it up.
+    /// A pending switch to a newer state format, and the members that block it.
     pub format_switch: Option<FormatSwitch>,
-    /// The newest format that each member reads; one that does not say is not here.
+    /// The newest state format that each member supports. Members that did not respond are omitted.
     pub formats: BTreeMap<NodeId, u16>,
-    /// How each member's last start went; one that does not say, or can not, is not here.
+    /// How each member recovered its state at its last startup. Members that did not report this
+    /// are omitted.
     pub recoveries: BTreeMap<NodeId, NodeRecovery>,
-    /// Members that were told to end, and what each of them waits for.
+    /// The draining members, and what blocks each from stopping.
     pub leaving: BTreeMap<NodeId, Waits>,
-    /// What does not work on each member, a line each.
+    /// The active warnings of each member, one line per warning.
     #[serde(default)]
     pub warnings: BTreeMap<NodeId, Vec<String>>,
     pub kek: KekStatus,
     pub nodes: Vec<NodeView>,
     pub survives: Survives,
     pub kits: Vec<KitSummary>,
-    /// The cluster that this one took the place of.
+    /// Set if this cluster was restored or recovered from an earlier cluster.
     pub succession: Option<Succession>,
-    /// `None` where no node is configured to make backups.
+    /// The status of scheduled backups, or `None` if no node has a backup schedule.
     pub backups: Option<BackupView>,
-    /// Slots in other hands.
+    /// The HSMs that were reported lost.
     pub exposures: Vec<ExposureView>,
-    /// `None` where a person founded the cluster.
+    /// The auto-bootstrap status, or `None` if the cluster was bootstrapped manually.
     pub installation: Option<InstallationStatus>,
-    /// Another service knows it.
+    /// The status of the audit log's copies. Left empty here and filled in from the audit service.
     #[serde(default)]
     pub audit: Option<model::AuditCopies>,
-    /// Keys that only their owners may rotate, and have to.
+    /// Keys that need rotation after an incident, but that only their owners may rotate.
     #[serde(default)]
     pub left_out: Vec<(Namespace, String)>,
-    /// When material was last destroyed, and where it still is.
+    /// When key material was last destroyed, and which logs and backups still contain it.
     #[serde(default)]
     pub destroyed: Option<(Time, Remains)>,
-    /// Exposed keys that are neither compromised nor accepted.
+    /// Keys exposed by a lost HSM whose owners have neither marked them compromised nor accepted
+    /// the risk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposed_keys: Vec<(Namespace, String)>,
 }
 
+/// The status of the active KEK and of any rotation in progress.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct KekStatus {
     pub epoch: Epoch,
     pub state: EpochState,
-    /// Slots that hold the active KEK, and the zones they are in.
+    /// The number of HSMs that hold the active KEK. `sites` is the number of zones that they span.
     pub copies: u32,
     pub sites: u32,
-    /// Versions under the active epoch, of all.
+    /// The number of key versions wrapped under the active KEK, out of `total`.
     pub rewrapped: u64,
     pub total: u64,
-    /// Blobs that were ever wrapped under the active epoch, as far as they were counted.
+    /// The recorded number of wrap operations performed with the active KEK.
     pub wraps: u64,
     pub made_at: Time,
-    /// How old it is by the log's time.
+    /// The age of the active KEK, measured by the replicated clock.
     pub age: Span,
     pub policy: KekPolicy,
-    /// Members that have not taken it in.
+    /// The members that have not imported the active KEK.
     pub absent: Vec<NodeId>,
-    /// What is on its way out, and what needs it.
+    /// Older KEK epochs that are being retired, and what still depends on them.
     pub outgoing: Vec<Outgoing>,
 }
 
-/// What the state says.
+/// The parts of the cluster status that come from the replicated state.
 struct Found {
     cluster: Cluster,
     members: Vec<Member>,
@@ -116,7 +120,7 @@ struct Found {
     exposures: Vec<ExposureView>,
     active: KekEpoch,
     departing: Vec<Departing>,
-    /// Versions under the active epoch, of all.
+    /// The number of key versions wrapped under the active KEK, out of `total`.
     rewrapped: u64,
     total: u64,
     wraps: u64,
@@ -177,7 +181,8 @@ impl Overview {
         Ok(Seen { value, index })
     }
 
-    /// Where the material of a key still is, if it is destroyed.
+    /// Returns the logs and backups that still contain a destroyed key's material, or `None` if the
+    /// key is not destroyed.
     pub async fn remains(&self, key: &Key) -> Option<Remains> {
         key.state.destroyed_at()?;
         let asked = async { tokio::join!(self.surveyor.keeps(), self.backups.view()) };
@@ -255,7 +260,7 @@ impl Found {
     }
 }
 
-/// A node without a zone is its own.
+/// Returns the member's zone. A node without a zone counts as a zone of its own.
 fn site(member: &Member) -> String {
     member.zone.clone().unwrap_or_else(|| format!("\0{}", member.node))
 }

@@ -1,5 +1,5 @@
-//! What members say to one another beside the log: types alone. Their encoding is released, so variants
-//! and fields are only ever added at the end.
+//! The types of the messages that members exchange outside Raft. Their encoding must stay
+//! compatible with released versions, so only ever append variants and fields.
 
 mod backup;
 mod challenge;

@@ -1,5 +1,5 @@
-//! What a member says of itself that stands in the log: where it is, and which KEKs its slot took in or
-//! destroyed.
+//! Reports facts about this member to the leader for the Raft log: its addresses, and the KEKs that
+//! it has imported or destroyed.
 
 use model::{AcknowledgeEpoch, ForgetEpoch, MoveMember};
 use model_types::{Epoch, NodeId};
@@ -28,7 +28,7 @@ impl Reporter {
         Self { handles, messenger }
     }
 
-    /// Tells the leader, wherever it is.
+    /// Sends a report to the leader, or commits it directly if this node is the leader.
     pub(crate) async fn tell(&self, report: Report) -> Result<(), Error> {
         match self.messenger.leader()? {
             Leader::Here => self.write_down(self.handles.local.node_id(), report).await,
@@ -38,7 +38,7 @@ impl Reporter {
         }
     }
 
-    /// On the leader: what a member says of itself.
+    /// Commits a member's report to the Raft log. Runs on the leader.
     pub(crate) async fn write_down(&self, node: NodeId, report: Report) -> Result<(), Error> {
         let until = Instant::now() + PATIENCE;
         match report {

@@ -1,12 +1,15 @@
-//! Who is admitted now, and where they are.
+//! The roster: the members that this node trusts, and their addresses.
 //!
-//! Three sources, all behind the pinned operators: the replica's state; the *seeds*, the members as
-//! this node last knew them, or those who admitted it, while its own state does not know it (it is
-//! new, or its state is lost); and the *introduced*, members whose
-//! signed statements arrived before the log did. The last are needed when a node returns and the
-//! leader was admitted while it was away: without them it could not take the log that would tell it.
-//! Whoever this node's state says was removed is in none, and neither is a member of a cluster that this
-//! one took the place of: the operators signed for it once, and its id is below all ids here.
+//! Members come from three sources, all verified against the pinned operator keys:
+//!
+//! - The replicated state.
+//! - *Seeds*: the members that this node last knew or was given when it joined. They apply until
+//!   the state contains this node, for example while it is new or after its state was lost.
+//! - *Introduced* members, whose signed statements arrived ahead of the log. A node that was
+//!   offline needs them to accept the log from a leader that joined in the meantime.
+//!
+//! Removed members are always excluded. So are members of a cluster that this one was restored
+//! from: their signatures are still valid, but their node IDs are below those of this cluster.
 
 mod known;
 
@@ -26,22 +29,22 @@ use crate::delegates::Delegates;
 use crate::locations::Locations;
 use crate::protocol::{Here, SignedDelegation};
 
-/// The roster of this node; asked at every handshake and every request.
+/// The members that this node trusts. Consulted on every peer handshake and request.
 #[derive(Debug)]
 pub struct Roster {
     state: OnceLock<State>,
     known: RwLock<Arc<Known>>,
-    /// An applied index whose members `known` has taken in.
+    /// The applied log index at which the cached members were last refreshed.
     checked: AtomicU64,
-    /// By name, where members are that the state has elsewhere.
+    /// Configured peer addresses, by member name, that override those in the replicated state.
     moved: BTreeMap<String, String>,
     delegates: Delegates,
     locations: Locations,
 }
 
 impl Roster {
-    /// `seeds` are the members as this node last knew them, or those that admitted it; they are
-    /// verified like everyone else.
+    /// Creates a roster. `seeds` are the members that this node last knew or was given when it
+    /// joined. Their operator signatures are verified like any others.
     pub fn new(me: NodeId, pinned: Pinned, seeds: Vec<Member>) -> Self {
         let (pinned, introduced, written) = (Arc::new(pinned), BTreeMap::new(), Written::default());
         Self {
@@ -58,7 +61,7 @@ impl Roster {
         &self.locations
     }
 
-    /// The member was reached where it says that it is.
+    /// Records a member's announced address after it has been verified.
     pub(crate) fn locate(&self, node: NodeId, here: Here) {
         let written = self.known(|known| Some(known.peers.get(&node)?.peer_address.clone()));
         if let Some(written) = written {
@@ -70,46 +73,50 @@ impl Roster {
         &self.delegates
     }
 
-    /// Takes up a key that stands for a member.
+    /// Verifies and stores the delegate key that a member uses during an HSM outage.
     pub(crate) fn believe(&self, signed: &SignedDelegation, now: Time) -> Result<(), Error> {
         let node = signed.delegation.node;
         let peer = self.peer(node).ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
         let believed =
             self.delegates.believe(signed, &peer.statement.identity, self.lineage(), now);
         believed
-            .map_err(|why| Error::Invalid(format!("a key in place of node {node}'s: {why}").into()))
+            .map_err(|why| Error::Invalid(format!("invalid delegate key for node {node}: {why}").into()))
     }
 
-    /// With the new addresses of members, by name. After all have moved at once nobody can say so in the log,
-    /// since nobody reaches a quorum at the old ones.
+    /// Overrides the peer addresses of members, by name. This is needed when all members move at
+    /// once, because no quorum is left at the old addresses to commit the new ones.
     #[must_use]
     pub fn with_moved(self, moved: BTreeMap<String, String>) -> Self {
         Self { moved, ..self }
     }
 
-    /// Where this node found the member; else where the configuration has it, else the state.
+    /// Returns a member's address. A discovered address takes precedence, then a configured
+    /// override, then the replicated state.
     fn address(&self, peer: &Peer) -> String {
         let Peer { statement, peer_address: written } = peer;
         let found = self.locations.address(statement.node, written);
         found.unwrap_or_else(|| self.moved.get(&*statement.name).unwrap_or(written).clone())
     }
 
-    /// From here on the replica's state is asked. The replica needs the roster to exist, so it comes
-    /// second.
+    /// Connects the roster to the replicated state. This is a separate step because opening the
+    /// replica requires a roster.
     pub fn attach(&self, state: State) {
         let _ = self.state.set(state);
     }
 
+    /// Returns the operator keys that this node currently trusts.
     pub fn pinned(&self) -> Arc<Pinned> {
         self.known(|known| Arc::clone(&known.sources.pinned))
     }
 
-    /// The same whoever the operators are, and so asked of nobody: not of the state either.
+    /// Returns the cluster's lineage ID. It never changes, so this does not read the replicated
+    /// state.
     pub fn lineage(&self) -> Lineage {
         self.published().sources.pinned.lineage
     }
 
-    /// Takes up members that the state does not know yet. What is not signed is left out.
+    /// Adds members that are not in the local state yet. Records without valid operator signatures
+    /// are ignored.
     pub fn introduce(&self, members: &[Member]) {
         self.change(|sources| {
             let is_news = |member: &&Member| {
@@ -124,7 +131,7 @@ impl Roster {
         });
     }
 
-    /// Moves the pins along changes of the operators that the state does not know yet.
+    /// Updates the pinned operator keys from signed changes that are not in the local state yet.
     pub fn follow(&self, links: &[OperatorsLink]) {
         self.change(|sources| {
             let (after, _) = sources.pinned.after(links);
@@ -135,7 +142,7 @@ impl Roster {
         });
     }
 
-    /// All who are believed, this node included.
+    /// Returns all trusted members, including this node.
     pub fn peers(&self) -> BTreeMap<NodeId, Peer> {
         let mut peers = self.known(|known| known.peers.clone());
         for peer in peers.values_mut() {
@@ -149,7 +156,8 @@ impl Roster {
         Some(Peer { peer_address: self.address(&peer), ..peer })
     }
 
-    /// The members that this node's state has and that are believed: the seeds of a later start.
+    /// Returns the trusted members in the local state, to be saved as the initial peers for the
+    /// next startup.
     pub fn seeds(&self) -> Option<Vec<Member>> {
         let mut members = self.state.get()?.read(|view| view::members(view)).ok()?;
         let peers = self.peers();
@@ -157,7 +165,8 @@ impl Roster {
         Some(members)
     }
 
-    /// Whether a node of this id can be of this cluster, and not of one before it.
+    /// Returns `false` if the node ID belongs to an earlier cluster that this one was restored or
+    /// recovered from.
     pub(crate) fn may_be_ours(&self, node: NodeId) -> bool {
         self.known(|known| node >= known.sources.first())
     }
@@ -173,7 +182,8 @@ impl Roster {
         see(&self.published())
     }
 
-    /// Nothing is verified again while the members are the same.
+    /// Reloads the members from the replicated state. Signatures are re-verified only if the
+    /// cluster record has changed.
     fn refresh(&self, state: &State) {
         #[expect(
             clippy::redundant_closure_for_method_calls,
@@ -184,15 +194,15 @@ impl Roster {
             return;
         }
         self.change(|sources| {
-            // A state that can not be read stops the replica; until then the last answer stands.
+            // Keep the previous roster on a read error. The error stops the replica anyway.
             let written = state.read(|view| Written::since(sources.written.revision, view));
             Some(Sources { written: written.ok()??, ..sources.clone() })
         });
         self.checked.store(index, Ordering::Release);
     }
 
-    /// Compare and set: signatures are verified without the lock, and no roster takes the place of
-    /// one that was made from more.
+    /// Updates the roster with compare-and-swap, so that signatures are verified outside the lock
+    /// and no concurrent update is lost.
     fn change(&self, change: impl Fn(&Sources) -> Option<Sources>) {
         loop {
             let before = self.published();

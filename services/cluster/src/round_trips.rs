@@ -1,7 +1,7 @@
-//! How long a message takes to each member and back, as the leader measures it.
+//! Measures the round-trip time from the leader to each member.
 //!
-//! Heartbeats and elections have to fit the network. Where they do not, leaders change without a reason, and
-//! nobody would look for it in the distance between two sites.
+//! Raft timeouts that are too short for the network cause spurious leader changes. That is hard to
+//! diagnose, so this module raises a warning.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -13,7 +13,8 @@ use crate::messenger::Messenger;
 use crate::metrics::MEMBER_ROUND_TRIP;
 use crate::surveyor::NodeView;
 
-/// The least of so many is shown: a busy machine answers late now and then.
+/// The reported round-trip time is the minimum of this many samples, which filters out delays on a
+/// busy machine.
 const KEPT: usize = 6;
 const LIMIT: Duration = Duration::from_secs(1);
 
@@ -21,7 +22,7 @@ const LIMIT: Duration = Duration::from_secs(1);
 pub(crate) struct RoundTrips {
     messenger: Messenger,
     warnings: Warnings,
-    /// The longest that the times of elections fit.
+    /// The longest round-trip time that the election timeouts tolerate.
     fitting: Duration,
     measured: BTreeMap<NodeId, VecDeque<Duration>>,
 }
@@ -42,7 +43,8 @@ impl RoundTrips {
         self.measured.retain(|node, _| members.iter().any(|member| member.node == *node));
         let least = members.iter().filter_map(|member| {
             let measured = self.measured.get(&member.node)?;
-            // The first few may have waited for a connection.
+            // Warn only with a full set of samples, since the first few may include connection
+            // setup.
             Some((&member.name, *measured.iter().min()?, measured.len() == KEPT))
         });
         let mut far = None;
@@ -54,15 +56,15 @@ impl RoundTrips {
         }
         let told = far.map_or(Ok(()), |(least, name)| {
             Err(format!(
-                "a message to {name} and back takes about {} ms: make heartbeat, election_min and election_max \
-                 longer, on every node",
+                "a round trip to {name} takes about {} ms: increase heartbeat, election_min and \
+                 election_max on every node",
                 least.as_millis() / 10 * 10
             ))
         });
         self.warnings.tell(Setting::Raft, told);
     }
 
-    /// Another node leads, and measures.
+    /// Clears the samples and the warning when this node is no longer the leader.
     pub(crate) fn end(&mut self) {
         self.measured.clear();
         self.warnings.tell(Setting::Raft, Ok::<_, String>(()));

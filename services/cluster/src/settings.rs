@@ -1,5 +1,5 @@
-//! The cluster's settings. Those that guard against one stolen token are loosened only with the
-//! signatures of the operators.
+//! Reads and updates the cluster settings. Weakening a setting that limits the damage from a stolen
+//! token requires operator signatures.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,17 +18,18 @@ use crate::ca::Vetting;
 use crate::handles::Handles;
 use crate::roster::Roster;
 
+/// Reads and updates the cluster settings.
 #[derive(Clone, Debug)]
 pub struct Settings {
     handles: Handles,
     roster: Arc<Roster>,
     vetting: Vetting,
-    /// Held from a decision to its commit: a change that loosened nothing must not land behind one that
-    /// tightens.
+    /// Serializes updates from validation to commit. Otherwise an unsigned update, validated
+    /// against the old settings, could undo a concurrent tightening.
     changing: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// All that can be set.
+/// All cluster-wide settings.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ClusterSettings {
     pub settings: model::Settings,
@@ -43,7 +44,7 @@ pub struct ClusterSettings {
     pub minting: Option<Minting>,
 }
 
-/// Only what is to change.
+/// A partial update of the cluster settings. Unset fields stay unchanged.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSettingsPatch {
@@ -78,7 +79,8 @@ impl Settings {
     ) -> Result<Changed<ClusterSettings>, Error> {
         let ClusterSettingsPatch { settings, kek, safeguards, audit, keys, minting, consent } =
             patch;
-        // Who may not change anything holds nobody up.
+        // Authorize before taking the lock, so that an unauthorized caller cannot block other
+        // updates.
         self.handles.requests.authorize::<ChangeCluster>(invocation).await?.spend();
         let _changing = self.changing.lock().await;
         let facts = self.handles.requests.decide::<ChangeCluster, _>(invocation, |view| {
@@ -98,13 +100,15 @@ impl Settings {
             Consent::check(consent.as_ref(), &loosens, &self.roster.pinned(), cluster.id, now)?;
         }
         if safeguards.certificate_names.is_some() {
-            // The hosts of the members are written down with the first names only.
+            // Initialize the certificate name allowlist first, because only its initialization
+            // records the members' current hosts.
             self.vetting.begun().await?;
         }
         let certificate_names =
             safeguards.certificate_names.clone().unwrap_or(before.certificate_names);
         let development = safeguards.development.unwrap_or(before.development);
-        // What an older format knows is said as it knows it.
+        // Use the oldest change type that can express the update, so that it also works on older
+        // state formats.
         let done = if let Some(minting) = minting {
             let others = PatchSafeguards { settings, kek, safeguards };
             let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };

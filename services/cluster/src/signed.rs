@@ -1,4 +1,4 @@
-//! Members that operators signed for, as tests need them.
+//! Test helpers that build operator keys and signed member records.
 
 use crypto::sign::{MEMBER, OperatorKey};
 use model::{Member, Standing};

@@ -1,4 +1,4 @@
-//! What operators ask of the replicated state as a whole.
+//! Operator requests that concern the whole replicated state: snapshots and tombstone listings.
 
 use std::time::Duration;
 
@@ -13,20 +13,22 @@ use crate::handles::Handles;
 
 const SNAPSHOT: Duration = Duration::from_mins(1);
 
+/// Builds snapshots and lists tombstones.
 #[derive(Clone, Debug)]
 pub struct WholeState {
     handles: Handles,
 }
 
-/// A page of what is forbidden.
+/// One page of tombstones, which record keys and versions that must stay unusable after a restore.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Forbidding {
     pub cluster: ClusterId,
     pub lineage: Lineage,
     pub tombstones: Vec<Tombstone>,
-    /// Where the next page begins, if there is more.
+    /// The page token for the next page, if there is one.
     pub last: Option<String>,
-    /// Whether the tombstones have their final phases. A leader of 0.2.0 omits them.
+    /// Whether the tombstones include their final lifecycle phases. A leader running version 0.2.0
+    /// omits them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_phases: bool,
 }
@@ -36,9 +38,9 @@ impl WholeState {
         Self { handles }
     }
 
-    /// What is forbidden now, page by page, with the cluster that it is forbidden in. A page is as of
-    /// its own index: as none of them is earlier than the first, everything that was forbidden then is
-    /// on one, unless it was allowed again.
+    /// Returns one page of tombstones for keys and versions that may no longer be used. Each page
+    /// is read at its own log index. Every tombstone that existed at the first page is listed,
+    /// unless it was lifted in the meantime.
     pub async fn tombstones(
         &self,
         invocation: &mut Invocation,
@@ -63,7 +65,7 @@ impl WholeState {
             .await
     }
 
-    /// Builds a snapshot on this node and answers the index it holds.
+    /// Builds a snapshot on this node and returns its last log index.
     pub async fn snapshot(&self, invocation: &mut Invocation) -> Result<Seen<u64>, Error> {
         let (_, seen) =
             self.handles.requests.decide::<ChangeCluster, _>(invocation, |_| Ok(())).await?;
@@ -81,10 +83,10 @@ impl WholeState {
     }
 }
 
-/// Where a page of tombstones ended.
+/// Parses a page token into the namespace and name of the previous page's last key.
 fn place(text: &str) -> Result<(Namespace, &str), Error> {
     let (namespace, name) = text.split_once('/').unwrap_or((Namespace::DEFAULT, text));
     let namespace = Namespace::named(namespace);
-    let strange = || Error::Invalid("`page_token` is not one that this list gave".into());
+    let strange = || Error::Invalid("`page_token` must come from a previous page of this list".into());
     Ok((namespace.ok_or_else(strange)?, name))
 }

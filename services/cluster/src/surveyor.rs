@@ -1,4 +1,4 @@
-//! Asks every member how it is.
+//! Polls all members for their status.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::protocol::{
     ConditionErrand, Errand, Message, NodeRecovery, NodeStatus, Phase, Reply, unexpected,
 };
 
-/// All members are asked at once, and who does not answer within this is left out.
+/// The timeout when polling all members concurrently. Members that respond later are omitted.
 pub(crate) const FAN_OUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]
@@ -28,7 +28,7 @@ pub(crate) struct Surveyor {
     condition: Condition,
 }
 
-/// Why a member gave no status.
+/// Why a member's status could not be fetched.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Silence {
     #[error(transparent)]
@@ -43,7 +43,7 @@ pub(crate) struct Survey {
     pub(crate) halves: Vec<Vec<Voter>>,
 }
 
-/// A member, as the state has it and as it answered.
+/// A member's record from the replicated state, combined with its reported status.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct NodeView {
     pub node: NodeId,
@@ -53,20 +53,20 @@ pub struct NodeView {
     pub zone: Option<String>,
     pub standing: Standing,
     pub role: MemberRole,
-    /// It votes at this moment.
+    /// Whether the member is currently a Raft voter.
     pub votes: bool,
     pub acknowledged: bool,
-    /// `None` where it did not answer in half a second.
+    /// The member's reported status, or `None` if it did not respond within half a second.
     pub status: Option<NodeStatus>,
-    /// Why it did not.
+    /// The error message if the member did not respond.
     #[serde(default)]
     pub silence: Option<String>,
-    /// When anything last came from it.
+    /// When this node last received anything from the member.
     #[serde(default)]
     pub heard_at: Option<Time>,
-    /// Entries of the log that it is known to lack.
+    /// The number of committed log entries that the member is missing, if known.
     pub lag: Option<u64>,
-    /// `None` where it has not said how its disk is.
+    /// The member's disk status, if it has reported one.
     pub storage: Option<Storage>,
 }
 
@@ -75,7 +75,8 @@ impl Surveyor {
         Self { handles, messenger, condition }
     }
 
-    /// Every member and how it is, and the voters as `survives` counts them.
+    /// Polls every member, and returns their statuses and the voter sets used to compute fault
+    /// tolerance.
     pub(crate) async fn survey(&self) -> Result<Survey, Error> {
         let mut statuses = self.statuses().await;
         let (members, active) = self
@@ -135,7 +136,7 @@ impl Surveyor {
         Ok(Survey { nodes, halves })
     }
 
-    /// Every member's status, or why one gave none.
+    /// Returns each member's status, or the error from polling it.
     pub(crate) async fn statuses(&self) -> BTreeMap<NodeId, Result<NodeStatus, Silence>> {
         let here = (self.handles.local.node_id(), Ok(self.condition.status()));
         let others = self.messenger.ask_others(|| Message::Status, FAN_OUT).await;
@@ -147,7 +148,7 @@ impl Surveyor {
         others.chain([here]).collect()
     }
 
-    /// What does not work on each member. Older programs do not know the question.
+    /// Returns each member's active warnings. Members on older releases are omitted.
     pub(crate) async fn warnings(&self) -> BTreeMap<NodeId, Vec<String>> {
         let ask = || Errand::Condition(ConditionErrand::Warnings);
         let others = self.messenger.errand_to_others(ask, FAN_OUT).await;
@@ -157,7 +158,8 @@ impl Surveyor {
             .collect()
     }
 
-    /// How each member's last start went. Older programs do not know the question.
+    /// Returns how each member recovered its state at its last startup. Members on older releases
+    /// are omitted.
     pub(crate) async fn recoveries(&self) -> BTreeMap<NodeId, NodeRecovery> {
         let mut found = BTreeMap::from([(self.handles.local.node_id(), self.condition.recovery())]);
         for (node, reply) in self.messenger.ask_others(|| Message::Recovery, FAN_OUT).await {
@@ -168,7 +170,8 @@ impl Surveyor {
         found
     }
 
-    /// From which index on each member keeps the log. Older programs do not know the question.
+    /// Returns the index up to which each member has purged its Raft log. Members on older releases
+    /// are omitted.
     pub(crate) async fn keeps(&self) -> BTreeMap<NodeId, u64> {
         let mut found =
             BTreeMap::from([(self.handles.local.node_id(), self.condition.keeps_from())]);
@@ -182,7 +185,8 @@ impl Surveyor {
 }
 
 impl NodeView {
-    /// Caught up, slot healthy, holding the active KEK: it counts in `survives`.
+    /// Returns whether the member counts towards fault tolerance: it is caught up, and its HSM is
+    /// healthy and holds the active KEK.
     pub(crate) fn counts(&self) -> bool {
         let healthy = self
             .status

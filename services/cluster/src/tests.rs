@@ -1,4 +1,5 @@
-//! Whole clusters in one process: real slots (embedded), real logs, the real wire on loopback.
+//! Tests that run whole clusters in one process, with embedded HSM tokens, real Raft logs and
+//! loopback networking.
 
 mod authority;
 mod enrolment;
@@ -58,7 +59,7 @@ fn named(name: &str) -> KeyName {
     KeyName::new(name).expect("tests have good names")
 }
 
-/// A new key with nothing out of the ordinary.
+/// Returns a request for an AES-256-GCM key with default options.
 fn plain(name: &str) -> NewKey {
     NewKey::plain(named(name), Algorithm::Aes256Gcm, Purpose::EncryptDecrypt)
 }
@@ -68,7 +69,7 @@ struct Cluster {
     operator: OperatorKey,
     token: String,
     nodes: BTreeMap<u64, Node>,
-    /// The join tokens that nodes came with.
+    /// The join token that each node used, by node ID.
     tickets: BTreeMap<u64, String>,
 }
 
@@ -107,7 +108,8 @@ impl Cluster {
         cluster
     }
 
-    /// A node joins: asks with a token, an operator signs, the replica starts.
+    /// Adds a node through the full join flow: request with a token, operator approval and replica
+    /// startup.
     async fn admit(&mut self, name: &str) -> NodeId {
         self.admit_as(name, false).await
     }
@@ -158,7 +160,7 @@ impl Cluster {
         self.nodes.insert(stopped.id.0, node);
     }
 
-    /// The members of three, the leader first.
+    /// Returns the node IDs of a three-node cluster, with the leader first.
     fn leader_first(&self) -> [NodeId; 3] {
         let leader = self.leader().node_id();
         let mut nodes: Vec<_> = self.nodes.keys().copied().map(NodeId).collect();
@@ -166,7 +168,7 @@ impl Cluster {
         nodes.try_into().unwrap()
     }
 
-    /// Any member takes a request to join.
+    /// Returns the peer addresses of all members. Any of them accepts join requests.
     fn addresses(&self) -> Vec<String> {
         let address = |node: &Node| node.handles.local.node().peer_address.clone();
         self.nodes.values().rev().map(address).collect()
@@ -241,7 +243,7 @@ impl Cluster {
         Invocation { about: About::from(&named(key)), ..self.invocation(action) }
     }
 
-    /// What the leader does with keys.
+    /// Returns the leader's key service.
     fn keys(&self) -> &Keys {
         &self.nodes[&self.leader().node_id().0].keys
     }
@@ -255,8 +257,8 @@ impl Cluster {
         self.nodes[&node].condition.health()
     }
 
-    /// `voters` vote, the cluster has its own keys, all hold the active epoch, and every other one is gone from
-    /// every slot.
+    /// Returns whether the cluster has converged: it has `voters` voters, its system keys exist,
+    /// and every HSM holds only the active KEK.
     fn at_rest(&self, voters: usize) -> bool {
         self.nodes.values().any(Node::is_leader)
             && self.nodes.values().all(|node| {
@@ -279,7 +281,8 @@ impl Cluster {
                     && status.voters.len() == 1
                     && status.voters[0].len() == voters
                     && node.unwrapper.can_unwrap()
-                    // A slot that goes before it has signed for a delegate leaves its node without connections.
+                    // Wait for the delegate key too. A node that loses its HSM before signing one
+                    // cannot open connections.
                     && node.roster.delegates().signed().is_some()
             })
     }
@@ -309,7 +312,8 @@ impl Cluster {
         }
     }
 
-    /// Asks again as an edge does: a node that has lost its quorum still takes itself for the leader.
+    /// Creates a key, retrying on `NotLeader` as the gateway does, since a node that has lost its
+    /// quorum may still consider itself the leader.
     async fn create_key(&self, name: &str) {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -358,7 +362,7 @@ impl Cluster {
         token_of(self.dir.path(), &self.nodes[&node.0].handles.local.node().name)
     }
 
-    /// Takes the token out of a node's slot.
+    /// Simulates unplugging a node's HSM.
     fn pull(&self, node: NodeId) {
         hsm::testing::pull(&self.token(node)).unwrap();
     }

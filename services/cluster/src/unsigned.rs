@@ -1,9 +1,10 @@
-//! What callers are told of a statement that is not signed as it must be.
+//! Maps failed checks of operator signatures to errors for the caller.
 
 use pipeline::Error;
 use trust::Refused;
 
-/// That signatures are missing is said, as whoever collects them has to know. All else has one answer.
+/// Reports a shortage of signatures in detail, because the caller must collect more. All other
+/// failures map to one generic error.
 pub(crate) fn unsigned(refused: &Refused) -> Error {
     match refused {
         Refused::TooFewSigners { expected, found } => {

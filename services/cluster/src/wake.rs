@@ -1,4 +1,4 @@
-//! Has the reconciler look at the state at once, and not at its next turn.
+//! Wakes the KEK reconciler when the state changes, so that it need not wait for its next poll.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use model::{Change, ClusterChange, KekChange, Receipt};
 use pipeline::Subscriber;
 use tokio::sync::Notify;
 
-/// Clones wake the same loop.
+/// A handle that wakes the KEK reconciler. All clones wake the same task.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Wake(Arc<Notify>);
 
@@ -25,7 +25,8 @@ impl Subscriber for Wake {
         let work = match change {
             Change::Member(_) | Change::Join(_) | Change::Kit(_) | Change::Exposure(_) => true,
             Change::Cluster(change) => !matches!(change, ClusterChange::Tick(_)),
-            // Blobs are re-wrapped in many small changes, by the one who is awake.
+            // Rewrap batches are frequent and come from the reconciler itself, so they need no
+            // wakeup.
             Change::Kek(change) => !matches!(change, KekChange::Rewrap(_)),
             Change::Key(_)
             | Change::Audit(_)

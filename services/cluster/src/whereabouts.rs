@@ -1,4 +1,5 @@
-//! Members tell one another where they are, and look whether it is true.
+//! Address discovery: members announce their peer addresses to each other and verify the
+//! announcements.
 
 mod reachability;
 
@@ -19,9 +20,10 @@ use crate::messenger::Messenger;
 use crate::protocol::{Errand, Here, JoinAnswer, JoinRequest, Located, Message, ProcessId};
 use crate::roster::Roster;
 
-/// For a connection, a handshake and an answer.
+/// The timeout for probing an address, including the connection and TLS handshake.
 const LOOK: Duration = Duration::from_secs(1);
-/// Who is told looks first.
+/// The timeout for an address announcement. It is longer than a probe, because the receiver probes
+/// the address before it responds.
 const TELL: Duration = Duration::from_millis(2500);
 
 #[derive(Clone, Debug)]
@@ -43,7 +45,7 @@ impl Whereabouts {
         messenger: Messenger,
         condition: Condition,
     ) -> Self {
-        // Without randomness the time tells two processes apart as well as can be.
+        // If the RNG fails, the start time is the best available way to distinguish two processes.
         let started = || u128::from(handles.local.now().0).to_be_bytes();
         let process = handles.local.seams().id().unwrap_or_else(|_| started());
         let reachability =
@@ -51,14 +53,15 @@ impl Whereabouts {
         Self { handles, peers, roster, messenger, condition, process, reachability }
     }
 
-    /// Says where this node is, and takes in what the other one found.
+    /// Announces this node's address to `node`, and records whether that member could reach it.
     pub(crate) async fn tell(&self, node: NodeId) -> Result<(), CallError> {
         let peer_address = self.handles.local.node().peer_address.clone();
         let here = Here { node: self.handles.local.node_id(), process: self.process, peer_address };
         let told = self.messenger.errand_within(node, &Errand::Locate(here), TELL).await;
         let located = match told {
             Ok(located) => located,
-            // Programs before format 4 do not know the errand, and believe every address.
+            // Releases before state format 4 do not support this RPC and accept any address
+            // unverified.
             Err(CallError::Refused(Refusal::Invalid(_))) => {
                 self.messenger.call(node, &Message::Clock, LOOK).await?;
                 Located::Reached
@@ -83,9 +86,10 @@ impl Whereabouts {
         self.condition.warnings().tell(Setting::PeerAddress, warning.map_or(Ok(()), Err));
     }
 
-    /// On the side that is told.
+    /// Handles another member's address announcement by probing the address.
     pub(crate) async fn look(&self, from: NodeId, here: Here) -> Result<Located, Error> {
-        // This node takes it for the member before it in its slot, until it is introduced.
+        // The IDs differ if the sender reuses a removed member's HSM and this node has not learned
+        // of the replacement yet.
         let is_mistaken = here.node != from;
         if is_mistaken || self.roster.locations().knows(from, &here) {
             return Ok(Located::Reached);
@@ -97,7 +101,7 @@ impl Whereabouts {
         Ok(located)
     }
 
-    /// On the leader, before it writes down where a member says that it is.
+    /// Checks that a member is reachable at its new address before the leader commits that address.
     pub(crate) async fn check(&self, node: NodeId, address: &str) -> Result<(), Error> {
         let known = self.roster.peer(node).map(|peer| peer.peer_address);
         if node == self.handles.local.node_id() || known.as_deref() == Some(address) {
@@ -126,7 +130,7 @@ impl Whereabouts {
             tokio::join!(self.find(node, &known), self.find(node, address))
         };
         let located = judge(process, at_known, at_told);
-        tracing::info!(%node, known, address, ?located, "a member says where it is");
+        tracing::info!(%node, known, address, ?located, "checked a member's announced address");
         Ok(located)
     }
 
@@ -146,12 +150,13 @@ impl Whereabouts {
         match server.call(asked, deadline).await.map(|answer| trust::decode(&answer)) {
             Ok(Ok(JoinAnswer::Process(Some(process)))) => Found::Process(process),
             Err(CallError::Refused(Refusal::Invalid(_))) => Found::Unnamed,
-            // It stands aside, or is about to end.
+            // The process has withdrawn as a duplicate, or is shutting down.
             Ok(_) | Err(_) => Found::Nobody,
         }
     }
 
-    /// Which process this is; none that counts, if it stands aside.
+    /// Returns this process's random ID, or `None` if it has withdrawn as a duplicate of another
+    /// process.
     pub(crate) fn process(&self) -> Option<ProcessId> {
         (!self.condition.stands_aside()).then_some(self.process)
     }

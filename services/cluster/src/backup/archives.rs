@@ -1,6 +1,8 @@
-//! The segments of the audit log beside the scheduled backups, which have its head and none of its leaves.
+//! Archives audit log segments next to the scheduled backups. A backup itself contains only the
+//! audit log's tree head, not its records.
 //!
-//! A complete segment is written once and never removed. The newest is written anew with each backup.
+//! A complete segment is written once and never removed. The newest segment is rewritten with each
+//! backup.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,19 +15,21 @@ use raft_store::{AuditFiles, DiskSpace, FreeSpace};
 
 use super::folder::{Folder, Hashed};
 
-/// Besides two backups, this much of the disk stays free, or a quarter of a small one: keys come first.
+/// Disk space that audit archives must leave free, on top of room for two backups, because key
+/// backups take priority. Capped at a quarter of the disk.
 const FREE_MIN: u64 = 2 << 30;
 
-/// The file of one segment.
+/// Identifies the archive file of one audit log segment.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Archive {
-    /// The first leaf of the segment.
+    /// The index of the segment's first audit leaf.
     pub first: u64,
     pub is_complete: bool,
 }
 
 impl Archive {
-    /// One for each cluster: after a restore two of them may have different leaves in the same places.
+    /// Returns a cluster's archive folder. Each cluster has its own, because after a restore the
+    /// old and new clusters may have different audit leaves at the same index.
     pub fn folder(backups: &Path, cluster: ClusterId) -> PathBuf {
         backups.join(format!("audit-{cluster}"))
     }
@@ -42,7 +46,8 @@ impl Archive {
 }
 
 impl Folder<'_> {
-    /// Writes what is not there yet, the newest first. A segment that the node lacks holds up no other.
+    /// Writes the audit log segments that are not archived yet, newest first. A segment missing on
+    /// this node does not block the others.
     pub(super) fn archive(
         &self,
         log: &AuditFiles,
@@ -50,7 +55,8 @@ impl Folder<'_> {
         backup_bytes: u64,
         fill: impl Fn(Range<u64>, &mut Hashed) -> io::Result<()>,
     ) -> io::Result<()> {
-        // A folder that is not mounted must not be made on the wrong disk.
+        // Fail if the backup folder is missing. It may be unmounted, and creating it would write to
+        // the wrong disk.
         self.files.list(self.path)?;
         let folder = Archive::folder(self.path, cluster);
         self.files.create_dir_all(&folder)?;
@@ -65,7 +71,7 @@ impl Folder<'_> {
             if there.contains(&complete) {
                 continue;
             }
-            // Of a segment with holes only what follows the last one can be verified.
+            // If a segment has gaps, only the audit leaves after the last gap can be verified.
             let held =
                 log.holes(leaves.clone()).last().map_or(leaves.start, |hole| hole.end)..leaves.end;
             if held != leaves {

@@ -1,7 +1,8 @@
-//! The folder of scheduled backups.
+//! The folder that holds scheduled backups.
 //!
-//! What bears a finished name is whole and durable, wherever the writing of one was cut off, and an
-//! older one goes only when a newer one stands in its place. Other files there are nobody's business.
+//! A backup gets its final file name only once it is complete and durable, so a crash never leaves
+//! a partial backup. An old backup is deleted only after a newer one is in place. Unrelated files
+//! are left alone.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -21,7 +22,8 @@ pub(crate) struct Folder<'a> {
 }
 
 impl Folder<'_> {
-    /// Writes one aside, reads it back, gives it its name, and removes what is too many.
+    /// Writes a backup to a temporary file, verifies it by reading it back, renames it, and deletes
+    /// all but the newest `keep` backups.
     pub(crate) fn add(
         &self,
         seams: &Seams,
@@ -58,7 +60,7 @@ impl Folder<'_> {
         if self.read_back(aside)? != (hash.finalize().into(), bytes) {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
-                "it reads back as another file",
+                "the data read back differs from the data written",
             ));
         }
         Ok(bytes)
@@ -77,7 +79,7 @@ impl Folder<'_> {
         }
     }
 
-    /// The finished ones, in no order.
+    /// Lists the completed backups, in no particular order.
     pub(crate) fn made(&self) -> io::Result<Vec<(Verified, PathBuf)>> {
         let mut made = Vec::new();
         for name in self.files.list(self.path)? {
@@ -91,7 +93,7 @@ impl Folder<'_> {
     }
 }
 
-/// A backup that is being written.
+/// A file writer that hashes and counts the bytes of a backup for read-back verification.
 pub(crate) struct Hashed {
     file: Writer,
     hash: Sha256,
@@ -111,7 +113,7 @@ impl Write for Hashed {
     }
 }
 
-/// `strongroom-<lineage>-<time>-<index>.age`: sorted by name as by time.
+/// Returns the file name `strongroom-<lineage>-<time>-<index>.age`, which sorts chronologically.
 fn name(lineage: Lineage, made: &Verified) -> String {
     let time = UNIX_EPOCH + Duration::from_millis(made.at.0);
     let time = humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':'], "");
@@ -171,7 +173,7 @@ mod tests {
         folder(files).add(&seams, index, NodeId(1), KEEP, |target| target.write_all(content))
     }
 
-    /// Makes some, and answers the last that was said to be made.
+    /// Writes backups until one fails, and returns the index of the last successful one.
     fn make(files: &FaultFiles, contents: &[Vec<u8>]) -> u64 {
         let made = (1..)
             .zip(contents)
@@ -179,7 +181,7 @@ mod tests {
         made.last().unwrap_or(0)
     }
 
-    /// What stands there under finished names, each of them whole.
+    /// Asserts that every backup in the folder is complete, and returns their indexes.
     fn whole(files: &FaultFiles, contents: &[Vec<u8>]) -> Vec<u64> {
         let mut found = Vec::new();
         for (made, path) in folder(files).made().expect("it is listed") {
@@ -223,7 +225,7 @@ mod tests {
                     format!("crash at {crash}, {unsynced:?}: {found:?} of {acknowledged}");
                 assert!(found.contains(&acknowledged) || acknowledged == 0, "{context}");
                 assert!(found.len() as u64 >= acknowledged.min(KEEP as u64), "{context}");
-                // What was left aside is in nobody's way.
+                // A temporary file left by the crash must not block the next backup.
                 add(&files, MADE, &contents[3]).expect("the next one is made");
                 assert!(whole(&files, &contents).contains(&MADE), "{context}");
             }

@@ -1,13 +1,13 @@
-//! Scheduled backups: made by one node at a time, into a folder that its configuration names.
+//! Scheduled backups, written by one node at a time to its configured folder.
 //!
-//! The leader looks now and then what the members say of theirs, and tells one to make the next when
-//! it is due: a follower, if one can. Nothing of it stands in the replicated state: what was made is
-//! told by the names in the folders, and whoever leads next reads the same there.
+//! The leader polls the members' backup status. When a backup is due, it instructs one member to
+//! take it, preferably a follower. No scheduling state is replicated: the file names record which
+//! backups exist, so a new leader sees the same history.
 //!
-//! A node holds public keys only, so it can not open what it wrote. *Verified* means here: every
-//! record was read and summed to the digest on its way into the encryption, the file was synced, and
-//! it reads back as it was written. Whether it can be restored is for `backup verify` to show, where
-//! the private key is.
+//! A node has only public keys and cannot decrypt its backups. "Verified" therefore means that all
+//! records were checked against the state digest before encryption, and that the file was synced
+//! and read back unchanged. To prove that a backup can be restored, run `backup verify` with the
+//! private key.
 
 use std::cmp::Reverse;
 use std::io;
@@ -36,34 +36,35 @@ use crate::surveyor::FAN_OUT;
 
 const LOOK: Duration = Duration::from_secs(2);
 const CATCH_UP: Duration = Duration::from_secs(30);
-/// After a failure the next attempt waits for a tenth of the interval, but no longer than this.
+/// A failed backup is retried after a tenth of the backup interval, capped at this delay.
 const RETRY_MAX: Duration = Duration::from_mins(10);
 
 type Fill<'a> = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + 'a>;
 
-/// What the configuration of a node says about its backups.
+/// A node's configuration for scheduled backups.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     pub interval: Duration,
-    /// Must be there: a folder that is not mounted must not be made on the wrong disk.
+    /// The destination folder. It is never created automatically, because a missing mount would
+    /// send backups to the wrong disk.
     pub folder: PathBuf,
-    /// How many of them stay in the folder.
+    /// The number of backups to retain.
     pub keep: usize,
     pub recipients: Vec<Recipient>,
-    /// Whether the audit log is archived beside them.
+    /// Whether to archive the audit log next to the backups.
     pub audit: bool,
 }
 
-/// What the cluster knows of its backups.
+/// The status of scheduled backups across the cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct BackupView {
     pub last: Option<(NodeId, Verified)>,
     pub running: Option<NodeId>,
-    /// The last attempt, where none succeeded since.
+    /// The most recent failure, unless a backup has succeeded since.
     pub failed: Option<(NodeId, String)>,
 }
 
-/// Clones are of the same folder.
+/// Schedules and writes this node's backups. Clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct ScheduledBackups(Arc<Inner>);
 
@@ -88,7 +89,7 @@ impl ScheduledBackups {
         Self(Arc::new(Inner { handles, messenger, condition, backups, schedule, status }))
     }
 
-    /// Told once, before the loops begin.
+    /// Sets the backup schedule. Call this once, before the background tasks start.
     pub(crate) fn configure(&self, schedule: Schedule) {
         let lineage = self.0.handles.local.lineage();
         let folder = Folder { files: &RealFiles, path: &schedule.folder, lineage };
@@ -104,7 +105,7 @@ impl ScheduledBackups {
         let _ = self.0.schedule.set(schedule);
     }
 
-    /// Has the leader see to it that one is made when it is due.
+    /// Background task that triggers due backups while this node is the leader.
     pub(crate) async fn keep(self) {
         loop {
             tokio::time::sleep(LOOK).await;
@@ -114,13 +115,14 @@ impl ScheduledBackups {
         }
     }
 
-    /// Says at once that the folder is not there, and not when a backup is due.
+    /// Polls the backup folder, so that a missing folder raises a warning before the next backup is
+    /// due.
     pub(crate) async fn watch_folder(self) {
         let Some(folder) = self.0.schedule.get().map(|schedule| schedule.folder.clone()) else {
             return;
         };
         loop {
-            // A share that hangs holds up nothing else.
+            // Read asynchronously, so that a hung network share does not block other tasks.
             let looked = tokio::fs::read_dir(&folder).await;
             let found = looked.map(drop).map_err(|error| format!("{}: {error}", folder.display()));
             self.0.condition.warnings().tell(Setting::BackupFolder, found);
@@ -132,7 +134,7 @@ impl ScheduledBackups {
         lock(&self.0.status).clone()
     }
 
-    /// What the cluster knows of its backups; `None` where no node is configured to make any.
+    /// Returns the cluster-wide backup status, or `None` if no node has a backup schedule.
     pub(crate) async fn view(&self) -> Option<BackupView> {
         let told = self.statuses().await;
         told.iter().any(|(_, status)| status.interval_ms.is_some()).then(|| view(&told))
@@ -157,16 +159,16 @@ impl ScheduledBackups {
             self.0.messenger.ask(node, Message::MakeBackup, FAN_OUT).await.map(drop)
         };
         if let Err(error) = begun {
-            tracing::warn!(%node, %error, "a scheduled backup was not begun");
+            tracing::warn!(%node, %error, "failed to start a scheduled backup");
         }
     }
 
-    /// Makes the backup that the leader asks for, and answers when it has begun.
+    /// Starts a backup at the leader's request, without waiting for it to finish.
     pub(crate) fn begin(&self) -> Result<(), Error> {
         let schedule = self.0.schedule.get();
-        let schedule = schedule.ok_or_else(|| Error::WrongState("no backups here".into()))?.clone();
+        let schedule = schedule.ok_or_else(|| Error::WrongState("this node has no backup schedule".into()))?.clone();
         if std::mem::replace(&mut lock(&self.0.status).running, true) {
-            return Err(Error::WrongState("one is being made".into()));
+            return Err(Error::WrongState("a backup is already running".into()));
         }
         let backups = self.clone();
         tokio::spawn(async move {
@@ -175,7 +177,7 @@ impl ScheduledBackups {
             status.running = false;
             match made {
                 Ok(made) => {
-                    tracing::info!(index = made.index, bytes = made.bytes, "a scheduled backup");
+                    tracing::info!(index = made.index, bytes = made.bytes, "a scheduled backup finished");
                     status.last = Some(made);
                     status.failed = None;
                     publish(status.last);
@@ -211,7 +213,8 @@ impl ScheduledBackups {
                 encrypting.finish()?.flush()
             };
             let added = panics::contain(|| {
-                // First, so that a backup that is there has its leaves. It is made without them too.
+                // Archive the audit log first, so that its records are on disk when the backup
+                // appears. An archiving failure does not prevent the backup.
                 if let Some(log) = log {
                     let files = handles.replica.audit();
                     let archived = folder.archive(
@@ -259,7 +262,7 @@ fn view(told: &[(NodeId, BackupStatus)]) -> BackupView {
     }
 }
 
-/// Who makes a backup now, if one is due.
+/// Selects the node that should take a backup now, or `None` if no backup is due.
 fn next(now: Time, leader: NodeId, told: &[(NodeId, BackupStatus)]) -> Option<NodeId> {
     if told.iter().any(|(_, status)| status.running) {
         return None;
@@ -273,14 +276,15 @@ fn next(now: Time, leader: NodeId, told: &[(NodeId, BackupStatus)]) -> Option<No
         if waits(last.map(|last| last.at), interval) || waits(failed, retry) {
             return None;
         }
-        // Who did not fail last, does not lead, and has the newest: one folder fills, not all.
+        // Prefer a node whose last attempt did not fail, then a follower, then the node with the
+        // newest backup, so that backups collect in one folder.
         let first = (status.failed.is_some(), *node == leader, Reverse(status.last), *node);
         Some((first, *node))
     };
     told.iter().filter_map(due).min().map(|(_, node)| node)
 }
 
-/// Writes no more once the node shuts down.
+/// A writer that fails once the node starts shutting down.
 struct Stopping<W, S> {
     target: W,
     stop: S,

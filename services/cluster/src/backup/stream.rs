@@ -1,9 +1,9 @@
-//! A backup: the state of one moment, encrypted for whoever may restore it.
+//! Streams a backup: a point-in-time copy of the state, encrypted to the given recipients.
 //!
-//! Any node makes one of its own state, after it has caught up with everything that was acknowledged
-//! when it was asked. It is read, verified once more, encrypted and sent piece by piece: whatever its
-//! size, a few hundred KiB of it are in memory. What it holds is what the log and the snapshots
-//! hold: keys that are wrapped, no secret of a caller, no KEK.
+//! Any node can back up its own state, once it has applied all writes acknowledged before the
+//! request. The snapshot is read, verified, encrypted and sent in chunks, so memory use stays at a
+//! few hundred KiB. Like the Raft log and snapshots, a backup contains wrapped keys but no caller
+//! secrets and no KEK.
 
 use std::io;
 use std::io::Write;
@@ -24,13 +24,13 @@ use crate::handles::Handles;
 use crate::messenger::Messenger;
 use crate::metrics::{BACKUP_STREAMS, Download};
 
-/// At once on one node: each has a snapshot built and reads all of it.
+/// The limit on concurrent backups per node. Each backup builds and reads a full snapshot.
 const AT_ONCE: usize = 2;
 
-/// For building the snapshot of a large state.
+/// The time allowed for building a snapshot, which is slow for a large state.
 pub(crate) const BUILD: Duration = Duration::from_mins(10);
 
-/// A caller that takes nothing for so long is gone.
+/// The download is aborted if the caller reads nothing for this long.
 const STALL: Duration = Duration::from_mins(1);
 
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
@@ -38,23 +38,24 @@ const LOOK_AGAIN: Duration = Duration::from_millis(2);
 const PIECE_BYTES: usize = 128 << 10;
 const PIECES: usize = 4;
 
+/// Serves backup downloads.
 #[derive(Clone, Debug)]
 pub struct Backups {
     handles: Handles,
     messenger: Messenger,
     condition: Condition,
-    /// As many may be under way as it has permits.
+    /// Limits the number of concurrent backups.
     running: Arc<Semaphore>,
 }
 
-/// A backup on its way to a caller.
+/// A backup being streamed to a caller.
 #[derive(Debug)]
 pub struct Backup {
-    /// It holds everything up to here.
+    /// The last Raft log index that the backup includes.
     pub index: u64,
     pub bytes: u64,
-    /// It is whole only when it is as long as told: after an error, or when this ends early, it is
-    /// none.
+    /// The encrypted chunks. The backup is incomplete and unusable if the stream yields an error or
+    /// ends before `bytes` bytes.
     pub pieces: mpsc::Receiver<io::Result<Bytes>>,
 }
 
@@ -63,13 +64,15 @@ impl Backups {
         Self { handles, messenger, condition, running: Arc::new(Semaphore::new(AT_ONCE)) }
     }
 
-    /// Begins a backup for these recipients: `age1...`, or raw X25519 keys in base64.
+    /// Starts a backup encrypted to `recipients`, which are age keys (`age1...`) or raw X25519 keys
+    /// in base64.
     pub async fn stream(
         &self,
         invocation: &Invocation,
         recipients: &[String],
     ) -> Result<Backup, Error> {
-        // What this node then knows is as fresh as the leader's, so it decides.
+        // Catch up with the leader first, so that this node can authorize the request against its
+        // local state.
         self.messenger.follow(invocation.deadline).await?;
         let by = self
             .handles
@@ -110,7 +113,7 @@ impl Backups {
                     tracing::info!(%by, request_id, index, bytes, digest, "a backup was taken");
                     Download::Whole
                 }
-                // The caller hears of it, too: the answer breaks off.
+                // The caller sees the failure as a truncated response.
                 Err(error) => {
                     tracing::warn!(%by, request_id, index, %error, "a backup was not taken");
                     Download::Broken
@@ -121,7 +124,7 @@ impl Backups {
         Ok(Backup { index, bytes, pieces })
     }
 
-    /// One more is under way until what is returned is dropped.
+    /// Reserves capacity for one backup until the returned permit is dropped.
     pub(crate) fn begin(&self) -> Result<OwnedSemaphorePermit, Error> {
         let full =
             |_| Error::RateLimited(format!("{AT_ONCE} backups are under way on this node").into());
@@ -155,7 +158,7 @@ fn parsed(recipients: &[String]) -> Result<Vec<Recipient>, Error> {
     recipients.iter().enumerate().map(parse).collect()
 }
 
-/// Gives what is written to it away in pieces, no faster than they are taken.
+/// A writer that sends its data over a channel in chunks, blocking while the receiver is behind.
 struct Pipe {
     piece: Vec<u8>,
     sender: mpsc::Sender<io::Result<Bytes>>,
@@ -175,12 +178,12 @@ impl Pipe {
             match self.sender.try_send(piece) {
                 Ok(()) => return Ok(()),
                 Err(TrySendError::Closed(_)) => {
-                    return Err(io::Error::new(io::ErrorKind::BrokenPipe, "the caller is gone"));
+                    return Err(io::Error::new(io::ErrorKind::BrokenPipe, "the caller disconnected"));
                 }
                 Err(TrySendError::Full(_)) if began.elapsed() > STALL => {
                     return Err(io::Error::new(
                         io::ErrorKind::TimedOut,
-                        "the caller takes nothing",
+                        "the caller stopped reading",
                     ));
                 }
                 Err(TrySendError::Full(_)) if self.condition.is_draining() => {
@@ -188,7 +191,8 @@ impl Pipe {
                 }
                 Err(TrySendError::Full(back)) => piece = back,
             }
-            // This thread is for blocking; a lock could not be waited for with a limit.
+            // Poll, because the channel has no blocking send with a timeout. This runs on a
+            // blocking thread, so sleeping is safe.
             std::thread::sleep(LOOK_AGAIN);
         }
     }

@@ -1,7 +1,8 @@
-//! The CA's key and certificate, and what it signs: an ECDSA P-256 key that is wrapped like any other.
+//! Generates the cluster CA and issues certificates. The CA key is an ECDSA P-256 key, stored
+//! wrapped like any other key.
 //!
-//! Members know one another by their identity keys and not by this. The key is opened on the leader, for
-//! one signature.
+//! The leader unwraps the key for each signature. Members authenticate each other with their
+//! identity keys, not with this CA.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -20,7 +21,7 @@ use thiserror::Error;
 use wrapping::Bound;
 use zeroize::Zeroizing;
 
-/// The name of its key in `_system`.
+/// The name of the CA key in the `_system` namespace.
 const KEY: &str = "authority";
 
 const NAME: &str = "Strongroom cluster CA";
@@ -29,19 +30,19 @@ const DAY: Duration = Duration::from_hours(24);
 
 const OWN_DAYS: u32 = 3652;
 
-/// Renewed at two thirds.
+/// The lifetime of a server certificate. It is renewed after two thirds of this time.
 const SERVER_DAYS: u32 = 30;
 
 pub(crate) struct Made {
-    /// The name of the key in `_system`.
+    /// The name of the CA key in the `_system` namespace.
     name: KeyName,
     description: &'static str,
-    /// PKCS#8.
+    /// The CA's private key in PKCS#8 format.
     pub(crate) key: SecretBytes,
     pub(crate) certificate_pem: String,
 }
 
-/// Why there is no CA, or no certificate of it.
+/// An error while generating the CA or issuing a certificate.
 #[derive(Debug, Error)]
 pub enum NoAuthority {
     #[error(transparent)]
@@ -52,7 +53,8 @@ pub enum NoAuthority {
     Wrapping(#[from] pipeline::Error),
 }
 
-/// A CA with a name of its own, so that nobody takes one for another. Its key's name in `_system` too.
+/// Generates a replacement CA. Its subject and key name get a random suffix to distinguish it from
+/// earlier CAs.
 pub(crate) fn make_another(seams: &Seams) -> Result<Made, NoAuthority> {
     let mark = hex::encode(&seams.id()?[..4]);
     let description = "A CA of the cluster for client-facing certificates";
@@ -84,7 +86,7 @@ fn make_named(
 }
 
 impl Made {
-    /// The CA and its key, as the state keeps them.
+    /// Wraps the CA key under the KEK and returns the CA and key records for the replicated state.
     pub(crate) async fn wrapped(
         self,
         slot: &Slot,
@@ -118,7 +120,8 @@ impl Made {
     }
 }
 
-/// A server certificate for these names over this public key, and the CA's after it.
+/// Issues a server certificate for `names` and the public key `spki`. Returns it as PEM, followed
+/// by the CA certificate.
 pub(crate) fn issue(
     authority_pem: &str,
     key: &SecretBytes,
@@ -145,7 +148,7 @@ pub(crate) fn issue(
     Ok(format!("{}{authority_pem}", certificate.pem()))
 }
 
-/// From a little ago, for clocks that are behind ours.
+/// Returns a validity period, backdated by one hour to tolerate clock skew.
 fn validity<T: From<SystemTime>>(now: Time, days: u32) -> (T, T) {
     let now = UNIX_EPOCH + Duration::from_millis(now.0);
     ((now - DAY / 24).into(), (now + DAY * days).into())

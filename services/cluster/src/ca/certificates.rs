@@ -1,8 +1,9 @@
-//! The certificate that callers see, where the operator brings none.
+//! Obtains the node's client-facing TLS certificate from the cluster CA, unless the operator
+//! supplies one.
 //!
-//! The node makes the key, which never leaves it; the leader opens the CA's key for one signature. The
-//! certificate is renewed in time, and when another CA issues.
-//! Where it is kept and how it is put into service is `node`'s business.
+//! The node generates the private key, which never leaves it, and the leader signs the certificate.
+//! Renewal happens before expiry and after a CA rotation. The `node` crate stores and installs the
+//! certificate.
 
 use rcgen::PublicKeyData;
 use std::net::IpAddr;
@@ -29,19 +30,21 @@ use crate::messenger::{Leader, Messenger, PATIENCE};
 use crate::protocol::{Message, Reply, unexpected};
 
 const RETRY: Duration = Duration::from_millis(250);
-/// How often it is looked whether the CA is another one by now.
+/// How often to check whether the certificate needs renewal, for example after a CA rotation.
 const LOOK: Duration = Duration::from_secs(2);
 const MISTAKEN: Duration = Duration::from_mins(10);
-/// The longest time between two requests for a name that was left out.
+/// The maximum backoff between certificate requests while the leader omits a requested host name.
 const MISSING_MAX: Duration = Duration::from_hours(1);
 
+/// Options for automatic certificate renewal.
 #[derive(Clone, Debug, Default)]
 pub struct CertificateOptions {
-    /// The certificate in use, PEM; renewed at two thirds of its life, at once when there is none.
+    /// The current certificate as PEM. It is renewed after two thirds of its lifetime. If `None`,
+    /// one is requested immediately.
     pub current_pem: Option<String>,
 }
 
-/// A certificate with its chain and its key, PEM.
+/// A certificate chain and its private key, both as PEM.
 pub struct Issued {
     pub chain_pem: String,
     pub key_pem: Zeroizing<String>,
@@ -53,6 +56,7 @@ impl std::fmt::Debug for Issued {
     }
 }
 
+/// Renews this node's TLS certificate and, on the leader, signs the certificates of members.
 #[derive(Clone, Debug)]
 pub struct Certificates {
     handles: Handles,
@@ -74,22 +78,23 @@ impl Certificates {
         Self { handles, unwrapper, messenger, condition, vetting, issued: watch::Sender::new(None) }
     }
 
-    /// Each certificate that was issued to this node; it has to be put into service.
+    /// Subscribes to newly issued certificates, which the caller must install in the TLS listener.
     pub fn issued(&self) -> watch::Receiver<Option<Arc<Issued>>> {
         self.issued.subscribe()
     }
 
-    /// The certificate that was issued last is the one that callers see.
+    /// Records that the TLS listener now serves the most recently issued certificate.
     pub fn are_in_service(&self) {
         self.condition.certify(true);
     }
 
-    /// Asks until there is a certificate, and again before it ends. The node is not ready before one of
-    /// the cluster is in service.
+    /// Background task that obtains a certificate and renews it before it expires. The node is not
+    /// ready until a certificate from the cluster CA is installed.
     pub(crate) async fn renew(self, options: CertificateOptions) {
         let mut issued = options.current_pem;
         let mut due = issued.as_deref().and_then(renewal_at).unwrap_or(0);
-        // For names that are missing it asks when operators have listed others, and ever more rarely.
+        // If the certificate lacks host names, retry with exponential backoff, or immediately when
+        // the allowed names change.
         let (mut allowed, mut again, mut pause) = (None, Instant::now(), LOOK);
         loop {
             let time = self.handles.local.now().0 / 1000;
@@ -108,12 +113,14 @@ impl Certificates {
                     due = renewal_at(&fresh.chain_pem).unwrap_or(0);
                     issued = Some(fresh.chain_pem.clone());
                     if due <= self.handles.local.now().0 / 1000 {
-                        tracing::error!("the cluster issued a certificate that is due already");
+                        tracing::error!("the newly issued certificate is already due for renewal: check the \
+                             clocks");
                         tokio::time::sleep(MISTAKEN).await;
                     }
                     self.issued.send_replace(Some(Arc::new(fresh)));
                     tracing::info!("a certificate for callers was issued");
-                    // A state that is behind takes the CA that just issued for another one.
+                    // Give the local state time to catch up. If it has not seen a CA rotation yet,
+                    // the new certificate would appear to have the wrong issuer.
                     tokio::time::sleep(LOOK).await;
                 }
                 Err(error) => {
@@ -128,13 +135,13 @@ impl Certificates {
         self.handles.local.read(|view| view::certificate_names(view)).ok().flatten()
     }
 
-    /// Returns whether any are missing.
+    /// Raises a warning and returns `true` if the certificate lacks any of this node's host names.
     fn warn_of_missing_names(&self, chain_pem: &str) -> bool {
         let (node, has) = (self.handles.local.node(), names_in(chain_pem).unwrap_or_default());
         let mut missing = wanted(&node.name, &node.api_address, &self.vetting.naming.configured);
         missing.retain(|name| !has.contains(name));
         let why = format!(
-            "its certificate lacks {}: an operator allows a name with `strongroom cluster settings \
+            "its certificate lacks {}: allow a name with `strongroom cluster settings \
              --allow-name HOST`",
             missing.join(", ")
         );
@@ -144,12 +151,12 @@ impl Certificates {
         !missing.is_empty()
     }
 
-    /// Told at the start: callers see no certificate of the cluster but the one that was kept.
+    /// Called at startup. Marks the node as not ready unless its stored certificate is still valid.
     pub(crate) fn expect(&self, current_pem: Option<&str>) {
         self.condition.certify(current_pem.is_some_and(|pem| holds(pem, self.handles.local.now())));
     }
 
-    /// Whether this chain is not of the CA that issues now, as far as this node's state tells.
+    /// Returns whether the chain's issuer differs from the current CA in this node's state.
     fn is_of_another_authority(&self, chain_pem: Option<&str>) -> bool {
         let current = self.handles.local.read(|view| view::authority(view)).ok().flatten();
         match (chain_pem, current) {
@@ -174,14 +181,15 @@ impl Certificates {
         Ok(Issued { chain_pem, key_pem: Zeroizing::new(key.serialize_pem()) })
     }
 
-    /// On the leader: signs for a member, for those of its names that it may have.
+    /// Signs a member's certificate on the leader, omitting any names that the member may not use.
     pub(crate) async fn sign(
         &self,
         node: NodeId,
         spki: &[u8],
         asked: &[String],
     ) -> Result<String, Error> {
-        // A leader that lost its leadership unseen could sign for a node that was removed.
+        // Confirm leadership first. A deposed leader with stale state could otherwise sign for a
+        // removed node.
         self.handles.replica.barrier(Instant::now() + RETRY).await?;
         let names = self.vetting.names_for(node, asked).await?;
         let found = self.handles.local.read(|view| {
@@ -207,7 +215,7 @@ impl Certificates {
     }
 }
 
-/// The hosts that the first certificate names.
+/// Returns the DNS names and IP addresses in the chain's leaf certificate.
 pub(crate) fn names_in(chain_pem: &str) -> Option<Vec<String>> {
     let pem = Pem::iter_from_buffer(chain_pem.as_bytes()).next()?.ok()?;
     let certificate = pem.parse_x509().ok()?;
@@ -223,18 +231,19 @@ pub(crate) fn names_in(chain_pem: &str) -> Option<Vec<String>> {
     Some(names.value.general_names.iter().filter_map(host).collect())
 }
 
-/// Two thirds into the life of the first certificate, in seconds since the epoch.
+/// Returns the Unix time, in seconds, at which two thirds of the leaf certificate's lifetime have
+/// passed.
 fn renewal_at(chain_pem: &str) -> Option<u64> {
     let (from, to) = life(chain_pem)?;
     Some(from + (to - from) / 3 * 2)
 }
 
-/// Whether callers accept the first certificate at this time, due for renewal or not.
+/// Returns whether the leaf certificate is valid at `now`, even if it is due for renewal.
 fn holds(chain_pem: &str, now: Time) -> bool {
     life(chain_pem).is_some_and(|(from, to)| (from..to).contains(&(now.0 / 1000)))
 }
 
-/// From when to when the first certificate holds, in seconds since the epoch.
+/// Returns the leaf certificate's validity period in Unix seconds.
 fn life(chain_pem: &str) -> Option<(u64, u64)> {
     let pem = Pem::iter_from_buffer(chain_pem.as_bytes()).next()?.ok()?;
     let certificate = pem.parse_x509().ok()?;

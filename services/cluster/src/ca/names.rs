@@ -1,4 +1,5 @@
-//! Which names a member wants in its certificate, and which of them need no proof.
+//! The host names that a member requests for its certificate, and the rules for granting them
+//! without a reachability check.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,8 @@ use model_types::host::canonical;
 
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// The names that a node may be reached by: its own, its host's, and this machine's.
+/// Returns the names for a node's certificate: its node name, its API host, any configured names
+/// and the loopback names.
 pub(super) fn wanted(name: &str, api_address: &str, configured: &[String]) -> Vec<String> {
     let own = [name].into_iter().chain(host(api_address));
     let all = own.chain(configured.iter().map(String::as_str)).chain(LOOPBACK);
@@ -15,7 +17,8 @@ pub(super) fn wanted(name: &str, api_address: &str, configured: &[String]) -> Ve
     all.filter_map(|name| canonical(name).ok()).filter(|name| seen.insert(name.clone())).collect()
 }
 
-/// Whether operators allowed this name to this member. They signed for its own.
+/// Returns whether operators have allowed this name in the member's certificate. The member's own
+/// name is always allowed, because operators signed it on admission.
 pub(super) fn is_allowed(name: &str, member: &Member, names: &CertificateNames) -> bool {
     LOOPBACK.contains(&name)
         || name.eq_ignore_ascii_case(&member.name)
@@ -27,7 +30,8 @@ pub(super) fn is_allowed(name: &str, member: &Member, names: &CertificateNames) 
             .is_some_and(|host| host == name && is_host_of(name, &member.api_address))
 }
 
-/// What a cluster begins with: the members keep their hosts, and what is nobody's own is for all.
+/// Builds the initial allowlist of certificate names. Each member keeps its current host, and every
+/// given name that is not specific to one member is allowed for all.
 pub(super) fn first(given: &BTreeSet<String>, members: &[Member]) -> CertificateNames {
     let is_shared = |name: &&String| !members.iter().any(|it| is_own_below(name, &it.name, given));
     let host_of =
@@ -38,7 +42,8 @@ pub(super) fn first(given: &BTreeSet<String>, members: &[Member]) -> Certificate
     }
 }
 
-/// As a pod is named below its headless service.
+/// Returns whether `name` is `<member>.<listed name>`, the form of a pod's DNS name under a
+/// Kubernetes headless service.
 fn is_own_below(name: &str, member: &str, listed: &BTreeSet<String>) -> bool {
     let above =
         name.strip_prefix(&member.to_ascii_lowercase()).and_then(|rest| rest.strip_prefix('.'));
@@ -49,13 +54,13 @@ pub(super) fn is_host_of(name: &str, address: &str) -> bool {
     host(address).is_some_and(|host| canonical(host).as_deref() == Ok(name))
 }
 
-/// The port of an address as [`host`] reads it.
+/// Returns the port of an address, or 443 if it has none. Accepts the same forms as [`host`].
 pub(super) fn port(address: &str) -> u16 {
     let port = address.trim_end_matches('/').rsplit_once(':');
     port.and_then(|(_, port)| port.parse().ok()).unwrap_or(443)
 }
 
-/// The host of `host:port`, of `[v6]:port` and of `https://host:port/`.
+/// Extracts the host from `host:port`, `[v6]:port` or `https://host:port/`.
 fn host(address: &str) -> Option<&str> {
     let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
     let authority = rest.split('/').next()?;

@@ -1,8 +1,8 @@
-//! Another CA for the certificates that callers see.
+//! Rotation of the CA that signs client-facing certificates.
 //!
-//! It is announced first: callers take up the bundle, in which both are. Then it issues, and every node
-//! asks for a certificate of it. When the last one of the CA before is over, that is trusted no more
-//! and its key is destroyed.
+//! The new CA is first added to the trust bundle, so that clients can fetch it. Later it starts
+//! issuing, and every node requests a new certificate. Once the old CA's last certificate has
+//! expired, the old CA leaves the bundle and its key is destroyed.
 
 use std::time::Duration;
 
@@ -19,20 +19,21 @@ use crate::handles::Handles;
 const LOOK: Duration = Duration::from_secs(2);
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// Starts CA rotations and advances them on schedule.
 #[derive(Clone, Debug)]
 pub struct Authorities {
     handles: Handles,
     unwrapper: Unwrapper,
 }
 
-/// What callers have to trust, and how far a rotation is.
+/// The trust bundle for clients and the progress of any CA rotation.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct AuthorityView {
-    /// PEM, the issuing one first.
+    /// The trusted CA certificates as PEM, with the issuing CA first.
     pub trusted: Vec<String>,
-    /// The next one issues from then on.
+    /// When the next CA starts issuing certificates.
     pub next_issues_from: Option<Time>,
-    /// The one before is trusted until then.
+    /// When the previous CA stops being trusted.
     pub former_until: Option<Time>,
 }
 
@@ -54,7 +55,7 @@ impl Authorities {
             .await
     }
 
-    /// Makes another CA, which is trusted at once and issues when `after` is over.
+    /// Creates a new CA that is trusted immediately and starts issuing after the delay `after`.
     pub async fn rotate(
         &self,
         invocation: &mut Invocation,
@@ -70,7 +71,7 @@ impl Authorities {
         let change = RotateAuthority { authority, key, after };
         match self.handles.requests.propose(invocation, permit, change).await? {
             Ok(done) => Ok(done),
-            // Another epoch came into force in between.
+            // The KEK was rotated after the CA key was wrapped, so retry.
             Err(Reject::StaleEpoch { .. }) => {
                 Err(invocation.retry_or(Error::NotLeader { leader: None }))
             }
@@ -78,21 +79,21 @@ impl Authorities {
         }
     }
 
-    /// Ends the trust in the CA before at once.
+    /// Removes the previous CA from the trust bundle immediately.
     pub async fn drop_former(&self, invocation: &mut Invocation) -> Result<Changed<()>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         self.handles.requests.commit(invocation, permit, DropFormerAuthority).await
     }
 
-    /// On the leader: does what is due.
+    /// Background task that advances a CA rotation on schedule while this node is the leader.
     pub(crate) async fn keep(self) {
         loop {
             tokio::time::sleep(LOOK).await;
             if self.handles.local.is_leader() && self.is_due() {
                 let until = Instant::now() + PATIENCE;
                 match self.handles.system.commit(AdvanceAuthority, until).await {
-                    Ok(()) => tracing::info!("the rotation of the CA went a step further"),
-                    Err(error) => tracing::debug!(%error, "the CA is not rotated yet"),
+                    Ok(()) => tracing::info!("the CA rotation advanced to its next stage"),
+                    Err(error) => tracing::debug!(%error, "failed to advance the CA rotation; will retry"),
                 }
             }
         }

@@ -1,5 +1,5 @@
-//! On the leader: which of the names that a member asks for it gets. Callers who trust the CA take
-//! whoever has a name for the owner of it.
+//! The leader's validation of the host names in a member's certificate request. Clients that trust
+//! the CA accept the certificate holder as the owner of those names.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -21,16 +21,16 @@ use crate::whereabouts::Whereabouts;
 
 const LOOK: Duration = Duration::from_secs(1);
 
-/// Asks as a caller would.
+/// Connects to a node's public API as an ordinary client.
 pub trait ApiProbe: Debug + Send + Sync {
-    /// The node that answers callers there, by its own word.
+    /// Returns the node ID that the API at `host:port` reports. The ID is not authenticated.
     fn node_at<'a>(&'a self, host: &'a str, port: u16) -> BoxFuture<'a, Option<NodeId>>;
 }
 
-/// What a node knows about names, apart from the state.
+/// Node-local inputs for choosing and validating certificate names.
 #[derive(Clone, Debug)]
 pub struct Naming {
-    /// Further names that callers use for this node: those of load balancers and services.
+    /// Additional names that clients use to reach this node, such as those of load balancers.
     pub configured: Vec<String>,
     pub probe: Arc<dyn ApiProbe>,
 }
@@ -70,18 +70,20 @@ impl Vetting {
         Ok(given)
     }
 
-    /// A member says itself where it is, so its host counts once it was found there.
+    /// Checks that the member is reachable at `host`. Members report their own addresses, so the
+    /// claim needs verifying.
     async fn is_reached_at(&self, host: &str, member: &Member) -> Result<bool, Error> {
         let Member { node, api_address, peer_address, .. } = member;
         if !is_host_of(host, api_address) {
             return Ok(false);
         }
-        // The leader has the key of the CA in any case.
+        // The leader can use the CA key anyway, so checking its own host would add no security.
         if *node == self.handles.local.node_id() {
             return Ok(true);
         }
         if is_host_of(host, peer_address) {
-            // Its name may be new to the DNS. Without its host it would be ready, and refused by callers.
+            // Fail so that the member retries, since its DNS record may be new. With a certificate
+            // that omits its host, the member would report ready but clients would reject it.
             let not_yet = || {
                 Error::WrongState(format!("node {node} is not reached at {peer_address}").into())
             };
@@ -96,14 +98,15 @@ impl Vetting {
         Ok(found == Ok(Some(*node)))
     }
 
-    /// Returns when the state has names.
+    /// Waits until the replicated state contains the allowlist of certificate names.
     pub(crate) async fn begin(self) {
         while !matches!(self.begun().await, Ok(Some(_))) {
             sleep(LOOK).await;
         }
     }
 
-    /// The names in the state, which a leader writes down if they are missing. `None` before format 4.
+    /// Returns the allowlist of certificate names. The leader creates it if it is missing. Returns
+    /// `None` before state format 4.
     pub(crate) async fn begun(&self) -> Result<Option<CertificateNames>, Error> {
         let replica = &self.handles.replica;
         let format = self.handles.local.state_format()?;
@@ -115,7 +118,8 @@ impl Vetting {
             self.unattended.installation().map(|it| it.signed_names(&self.roster.pinned()));
         let given = match signed {
             Some(Ok(Some(signed))) => signed,
-            // Files of other operators found nothing, and say nothing about a cluster that exists.
+            // Ignore names that this cluster's operators did not sign, and use the configured names
+            // instead.
             Some(Ok(None) | Err(_)) | None => {
                 self.naming.configured.iter().filter_map(|name| canonical(name).ok()).collect()
             }

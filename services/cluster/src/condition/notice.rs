@@ -1,4 +1,4 @@
-//! Whether this node was told to end, and how far it is with it.
+//! Tracks whether this node was asked to drain, and whether it has permission to stop.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use tokio::time::Instant;
 use crate::lock::lock;
 use crate::protocol::{Intent, Leave, Waits};
 
-/// Who is not told again for so long is not about to end any more.
+/// A drain request expires unless it is repeated within this time.
 const TOLD: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
 pub(crate) struct Notice {
-    /// Of this process: one that came back has another.
+    /// Identifies this run of the process, so that other members can detect a restart.
     run: u64,
     own: Mutex<Own>,
 }
@@ -23,7 +23,7 @@ pub(crate) struct Notice {
 struct Own {
     told_at: Option<Instant>,
     let_go: bool,
-    /// Who asked last how it stands.
+    /// The node that most recently polled this node's drain status.
     asker: Option<NodeId>,
     waits: Option<Waits>,
 }
@@ -33,17 +33,17 @@ impl Notice {
         Self { run: started.0, own: Mutex::default() }
     }
 
-    /// Whether somebody told this node to end, and did not think better of it.
+    /// Returns whether this node has an unexpired drain request.
     pub(crate) fn is_told(&self) -> bool {
         lock(&self.own).is_told()
     }
 
-    /// It is told to end, for the first time or again.
+    /// Records a new drain request or renews the current one.
     pub(crate) fn tell(&self) {
         let mut own = lock(&self.own);
         if !own.is_told() {
             *own = Own { asker: own.asker, ..Own::default() };
-            tracing::info!("this node is told to end: callers are sent elsewhere");
+            tracing::info!("drain requested: this node now reports that it is not ready");
         }
         own.told_at = Some(Instant::now());
     }
@@ -57,7 +57,8 @@ impl Notice {
         lock(&self.own).asker = Some(node);
     }
 
-    /// Takes a leader's word, unless another asked since.
+    /// Accepts permission to stop from `node`, unless another node, such as a new leader, has
+    /// polled the drain status since.
     pub(crate) fn go_by_word_of(&self, node: NodeId) -> bool {
         let mut own = lock(&self.own);
         own.let_go |= own.asker == Some(node);
@@ -71,12 +72,12 @@ impl Notice {
         let mut own = lock(&self.own);
         if own.waits.as_ref() != Some(&waits) {
             let why = waits.why.as_deref().unwrap_or_default();
-            tracing::warn!(why, "this node is told to end, and waits");
+            tracing::warn!(why, "drain requested, but this node cannot stop safely yet");
             own.waits = Some(waits);
         }
     }
 
-    /// What the other members are told.
+    /// Builds the drain status that this node reports to other members.
     pub(crate) fn said(&self, draining: bool) -> Leave {
         let own = lock(&self.own);
         let intent = if draining || own.is_told() && own.let_go {

@@ -1,20 +1,22 @@
-//! Those who steer callers: balancers and orchestrators, which ask a node now and then whether requests
-//! should be sent to it, and act when it says no.
+//! Tracks readiness probes from load balancers and orchestrators.
 //!
-//! A node that ends goes on serving until they know. How long that takes they show by asking: nobody
-//! waits where nobody asks.
+//! A node that is shutting down keeps serving until they have seen that it is not ready. If nothing
+//! probes the node, it does not wait.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Who asked within this time will ask again.
+/// If no readiness probe arrives for this long, the node assumes that no load balancer is watching
+/// it.
 const ASKS: Duration = Duration::from_secs(30);
-/// After so many refusals in a row a node is taken out, and after this time everybody knows.
+/// The number of consecutive failed probes after which a load balancer is assumed to drop the node.
+/// The change takes `SPREAD` to propagate.
 const REFUSALS: u32 = 2;
 const SPREAD: Duration = Duration::from_secs(1);
 
+/// Estimates from readiness probes whether load balancers still route requests to this node.
 #[derive(Debug, Default)]
 pub struct Steering(Mutex<Asked>);
 
@@ -22,12 +24,12 @@ pub struct Steering(Mutex<Asked>);
 struct Asked {
     last: Option<Instant>,
     refusals: u32,
-    /// When it was refused often enough.
+    /// When the number of consecutive failed probes reached the threshold.
     refused: Option<Instant>,
 }
 
 impl Steering {
-    /// Somebody who steers callers is told whether to send them here.
+    /// Records the result of a readiness probe.
     pub fn tell(&self, send: bool) {
         let now = Instant::now();
         let mut asked = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -42,7 +44,7 @@ impl Steering {
         }
     }
 
-    /// Whether nobody sends callers here any more, as far as this node can tell.
+    /// Returns whether load balancers appear to have stopped routing requests to this node.
     pub fn is_over(&self) -> bool {
         let asked = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         asked.last.is_none_or(|at| at.elapsed() > ASKS)

@@ -1,4 +1,4 @@
-//! What does not work on this node and stops nothing: a person should know of it, and mend it.
+//! Warnings about non-fatal problems on this node that an operator should fix.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -9,26 +9,27 @@ use telemetry::Label;
 use crate::lock::lock;
 use crate::metrics::WARNINGS;
 
-/// What can be warned about.
+/// The setting or subsystem that a warning concerns.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Setting {
-    /// The room for the audit log, and its checkpoints.
+    /// A problem with the audit log's disk space or checkpoints.
     Audit,
-    /// The archives of the audit log.
+    /// Archiving the audit log to the backup folder failed.
     BackupAudit,
     BackupFolder,
-    /// The machine's. The leader tells it of every member.
+    /// Clock skew. The leader raises this warning on behalf of all members.
     Clock,
-    /// A member says that this node has lost votes or entries.
+    /// This node is fenced, because another member reported that it has lost Raft votes or log
+    /// entries.
     Doubt,
     LogFile,
-    /// Those that this node's certificate should have.
+    /// This node's TLS certificate lacks some of its host names.
     Names,
-    /// The limit of the process.
+    /// The process's limit on open files is too low.
     OpenFiles,
-    /// Where this node says that it is.
+    /// A problem with this node's advertised peer address.
     PeerAddress,
-    /// The times of heartbeats and elections.
+    /// The Raft heartbeat and election timeouts are too short for the network.
     Raft,
     Tls,
 }
@@ -70,12 +71,13 @@ impl Label for Setting {
     }
 }
 
-/// By the setting that each is about. Clones are of the same node.
+/// The node's active warnings, at most one of each kind. Clones share state.
 #[derive(Clone, Debug)]
 pub struct Warnings(Arc<Mutex<BTreeMap<&'static str, String>>>);
 
 impl Default for Warnings {
-    /// Nothing is known to be wrong, and the metrics say so from the start.
+    /// Starts with no warnings, and sets every warning metric to zero so that it is exported from
+    /// the start.
     fn default() -> Self {
         Setting::all().for_each(|setting| WARNINGS[setting].set(false));
         Self(Arc::default())
@@ -83,7 +85,7 @@ impl Default for Warnings {
 }
 
 impl Warnings {
-    /// Told each time it is looked at; logged when it changes.
+    /// Raises or clears a warning based on the result of a check. Only changes are logged.
     pub fn tell<E: Display>(&self, about: Setting, found: Result<(), E>) {
         let (mut all, setting) = (lock(&self.0), about.word());
         let before = all.get(setting);
@@ -102,7 +104,7 @@ impl Warnings {
         }
     }
 
-    /// One line each.
+    /// Formats each active warning as one line.
     pub fn lines(&self) -> Vec<String> {
         lock(&self.0).iter().map(|(setting, why)| format!("`{setting}`: {why}")).collect()
     }

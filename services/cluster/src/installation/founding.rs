@@ -1,8 +1,8 @@
-//! Whether the expected members found a cluster, and which of them.
+//! Decides whether a node without a cluster should bootstrap one, join one or wait.
 //!
-//! One of them does, the lowest by name, and only when **every** other has answered that its volume never
-//! belonged to a cluster. A majority is not enough: two lost volumes and a cut wire would make a second
-//! cluster beside the first.
+//! The expected member with the lowest name bootstraps, and only after **every** other has
+//! confirmed that its volume never belonged to a cluster. A majority is not enough: two lost
+//! volumes and a network partition would create a second cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,39 +20,39 @@ use crate::protocol::Stage;
 
 const ANSWERS: Duration = Duration::from_secs(3);
 
-/// What the data directory says of the past.
+/// Whether the data directory has ever belonged to a cluster.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Volume {
     Empty,
-    /// It belonged to a cluster, whatever is left of that.
+    /// The data directory once belonged to a cluster, even if its state is now gone.
     Returning,
 }
 
-/// What a node without a cluster does next.
+/// The next action for a node that has no cluster.
 #[derive(Debug)]
 pub enum Step {
     Found,
     Join {
         token: Zeroizing<String>,
-        /// Peer addresses of members.
+        /// The peer addresses of existing members.
         addresses: Vec<String>,
     },
     Wait {
         why: String,
-        /// A peer belongs to a cluster.
+        /// Whether a peer already belongs to a cluster.
         elsewhere: bool,
     },
 }
 
-/// What was heard of another expected member.
+/// The result of querying another expected member's bootstrap stage.
 #[derive(Clone, Debug, PartialEq)]
 enum Heard {
     Said(Stage),
-    /// Nothing can be concluded.
+    /// The query failed for the given reason, so the peer's stage is unknown.
     Nothing(String),
 }
 
-/// Asks all other expected members once, and decides.
+/// Queries all other expected members once, then decides whether to bootstrap, join or wait.
 pub async fn next(
     peers: &Peers,
     own_spki: &[u8],
@@ -99,7 +99,7 @@ fn decide(
     heard: &BTreeMap<String, Heard>,
 ) -> Decision {
     let wait = |why: String| Decision::Wait { why, elsewhere: false };
-    // A cluster that is there is joined, whoever else is silent.
+    // Join an existing cluster even if some peers are unreachable.
     let mut closed = None;
     let (mut open, mut addresses) = (None, Vec::new());
     for (other, heard) in heard {
@@ -119,9 +119,9 @@ fn decide(
     }
     if let Some(other) = closed {
         let why = format!(
-            "{other} is a member of a cluster that admits nobody by itself (a person removed a member, \
-             its operators changed, or it was restored): join by hand, or have an operator run \
-             `strongroom init --renew-grant` there"
+            "{other} is a member of a cluster that no longer admits nodes automatically (a \
+             member was removed manually, its operators changed, or it was restored): join by \
+             hand, or have an operator run `strongroom init --renew-grant` there"
         );
         return Decision::Wait { why, elsewhere: true };
     }
@@ -133,10 +133,10 @@ fn decide(
     }
     for other in expected.keys().filter(|other| *other != name) {
         match heard.get(other) {
-            // One name in two files would make two clusters.
+            // Two nodes configured with the same name could each bootstrap a cluster.
             Some(Heard::Said(Stage::Empty { name, .. })) if name != other => {
                 return wait(format!(
-                    "at the address of {other} answers a node whose configuration names it {name}"
+                    "the node at the address of {other} has a configuration that names it {name}"
                 ));
             }
             Some(Heard::Said(Stage::Empty { expects: theirs, .. })) if *theirs == expects => {}
@@ -147,20 +147,21 @@ fn decide(
             }
             Some(Heard::Said(Stage::Returning)) => {
                 return wait(format!(
-                    "the volume of {other} belonged to a cluster: nothing is founded"
+                    "the volume of {other} belonged to a cluster, so no new cluster will be \
+                     bootstrapped"
                 ));
             }
             Some(Heard::Said(Stage::Member { .. })) => unreachable!("looked at above"),
             Some(Heard::Nothing(why)) => {
-                return wait(format!("{other} has not said yet that it is empty: {why}"));
+                return wait(format!("{other} has not confirmed yet that it is empty: {why}"));
             }
             None => return wait(format!("{other} was not asked")),
         }
     }
     match expected.keys().next() {
         Some(lowest) if lowest == name => Decision::Found,
-        Some(lowest) => wait(format!("{lowest} founds the cluster")),
-        None => wait("nobody is expected".into()),
+        Some(lowest) => wait(format!("waiting for {lowest} to bootstrap the cluster")),
+        None => wait("the configuration lists no expected members".into()),
     }
 }
 
@@ -171,8 +172,14 @@ mod tests {
     const EXPECTS: [u8; 32] = [1; 32];
     const LINEAGE: Lineage = Lineage([2; 16]);
 
-    /// `n1` to `n3`: `e` empty, `x` empty and expecting others, `1` empty and named `n1`, `r` returning, `m` a
-    /// member that admits, `c` one that does not, `-` silent.
+    /// Runs the decision for one of the nodes `n1` to `n3`. `others` has one character per peer:
+    ///
+    /// - `e`: empty volume
+    /// - `x`: empty, but configured with different members
+    /// - `1`: empty and named `n1`
+    /// - `r`: the volume once belonged to a cluster
+    /// - `m`, `c`: member of a cluster with (`m`) or without (`c`) automatic admission
+    /// - `-`: unreachable
     fn decided(name: &str, volume: Volume, others: &str) -> Decision {
         let names = ["n1", "n2", "n3"];
         let expected: BTreeMap<_, _> =

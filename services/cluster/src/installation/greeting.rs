@@ -1,8 +1,8 @@
-//! How the expected members of an installation tell one another how far they are, before there is a
-//! cluster and after.
+//! The greeting RPC, with which auto-bootstrap nodes learn whether their peers belong to a cluster.
 //!
-//! Both sides prove their keys in the handshake, and that they have the shared secret by a tag over
-//! these keys. What is told decides whether a cluster is founded, so nobody else may have a say.
+//! Both sides prove their identity keys in the TLS handshake, and prove knowledge of the shared
+//! secret with a MAC over those keys. The responses decide whether a cluster is bootstrapped, so
+//! they must be authenticated.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use super::shared::Installation;
 use super::unattended::Unattended;
 use crate::protocol::{Greeted, Greeting, JoinAnswer, JoinRequest, Stage};
 
-/// Why nothing can be concluded of another expected member.
+/// Why a peer's bootstrap stage could not be determined.
 #[derive(Debug, Error)]
 pub(crate) enum Unheard {
     #[error(transparent)]
@@ -28,11 +28,11 @@ pub(crate) enum Unheard {
     OtherSecret,
     #[error("{0}")]
     Refused(String),
-    #[error("it answered something else")]
+    #[error("it sent an unexpected response")]
     Unexpected,
 }
 
-/// Asks another expected member.
+/// Queries the bootstrap stage of the node at `address` and authenticates the response.
 pub(crate) async fn greet(
     peers: &Peers,
     own_spki: &[u8],
@@ -67,7 +67,7 @@ pub(crate) async fn greet(
     }
 }
 
-/// `stage` for whoever greets with the right tag.
+/// Verifies the greeting's MAC and returns `stage` in an authenticated response.
 fn answer(
     installation: &Installation,
     own_spki: &[u8],
@@ -94,13 +94,13 @@ fn answered(
     installation.tag(&[b"greeted", by, to, nonce, &trust::encode(stage)])
 }
 
-/// What answers on the peers' wire of a node that belongs to no cluster: greetings, and nothing else.
+/// The peer service of a node that has no cluster yet. It handles only auto-bootstrap greetings.
 #[derive(Debug)]
 pub struct Candidate {
     name: String,
     installation: Arc<Installation>,
     own_spki: Vec<u8>,
-    /// Its volume belonged to a cluster.
+    /// Whether this node's volume once belonged to a cluster.
     returning: bool,
 }
 
@@ -148,7 +148,7 @@ impl Service for Candidate {
     }
 }
 
-/// What a member answers to a greeting.
+/// Handles an auto-bootstrap greeting on a node that is already a cluster member.
 pub(crate) fn greeted(
     unattended: &Unattended,
     asker: &[u8],
@@ -156,12 +156,12 @@ pub(crate) fn greeted(
 ) -> Result<JoinAnswer, Refusal> {
     let installation = unattended
         .installation()
-        .ok_or_else(|| Refusal::Denied("its cluster admits nobody by itself".into()))?;
+        .ok_or_else(|| Refusal::Denied("its cluster does not admit nodes automatically".into()))?;
     let unavailable = |error: pipeline::Error| Refusal::Unavailable(error.to_string());
     let admits = unattended.admits().map_err(unavailable)?;
     let removed_you = unattended.was_removed(asker).map_err(unavailable)?;
     let own = unattended.own_identity();
-    let own = own.ok_or_else(|| Refusal::Unavailable("it does not know itself yet".into()))?;
+    let own = own.ok_or_else(|| Refusal::Unavailable("it has not loaded its own member record yet".into()))?;
     let stage = Stage::Member { lineage: unattended.lineage(), admits, removed_you };
     answer(installation, &own, asker, greeting, stage)
 }

@@ -1,4 +1,4 @@
-//! A node that is a member no more, and may join anew without a person.
+//! Detects that this node is no longer a member, and whether it can rejoin automatically.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,12 +22,13 @@ use crate::roster::{Peer, Roster};
 
 const LOOK: Duration = Duration::from_secs(3);
 const ANSWERS: Duration = Duration::from_secs(2);
-/// Why a node that was removed goes on waiting.
+/// The message that a removed node shows when auto-bootstrap is not configured.
 const REMOVED: &str = "this node was removed from its cluster. To have it join again, stop it, empty its data \
                        directory, start it and run `strongroom join`";
-const SHUT_OUT: &str = "this node was removed, and nobody lets it in again without a person: `strongroom init \
-                        --renew-grant` on a member does";
+const SHUT_OUT: &str = "this node was removed and cannot rejoin automatically: run `strongroom init --renew-grant` \
+     on a member to let it in again";
 
+/// Watches for this node's removal from the cluster.
 #[derive(Clone, Debug)]
 pub struct Outcasts {
     handles: Handles,
@@ -38,12 +39,12 @@ pub struct Outcasts {
     unattended: Unattended,
 }
 
-/// Why a node is no member any more.
+/// Why a node is no longer a cluster member.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Outcast {
-    /// By its own state, or by the word of most others that it knew.
+    /// The node was removed, according to its own state or a majority of its known peers.
     Removed,
-    /// Its cluster came to nothing before anybody used it.
+    /// The cluster lost its quorum during bootstrap, before it was ever used.
     Stillborn,
 }
 
@@ -59,7 +60,7 @@ impl Outcasts {
         Self { handles, unwrapper, peers, roster, condition, unattended }
     }
 
-    /// Ends when this node is sure that it is no member any more, and may join anew.
+    /// Waits until this node has confirmed that it is no longer a member and may rejoin.
     pub async fn wait(&self) -> Outcast {
         loop {
             tokio::time::sleep(LOOK).await;
@@ -77,7 +78,7 @@ impl Outcasts {
             .ok()
             .flatten();
         let knows = own.is_some_and(|own| own.standing == Standing::Removed);
-        // Whoever follows a leader is a member.
+        // A node that is in contact with a leader is still a member.
         if !knows
             && self.condition.can_serve()
             && self.handles.replica.barrier(Instant::now() + ANSWERS).await.is_ok()
@@ -119,8 +120,8 @@ impl Outcasts {
         (sure && admits).then_some(Outcast::Removed)
     }
 
-    /// How many members do not let this node's key in any more. Without its slot it proves another key, and
-    /// who does not know that one says nothing about the member.
+    /// Counts the members that reject this node's identity key. Returns 0 while the HSM is
+    /// unavailable, because peers may simply not know the delegate key used instead.
     async fn disowned_by(&self, others: &[(NodeId, Peer)]) -> usize {
         if !self.unwrapper.is_healthy() {
             return 0;
@@ -141,7 +142,8 @@ impl Outcasts {
         Some(self.unwrapper.slot().node_keys(name).await.ok()?.identity_spki)
     }
 
-    /// `empty` are members at whose places a node answers that its volume never belonged to a cluster.
+    /// Returns whether the cluster lost its quorum during bootstrap and was never used. `empty`
+    /// lists the members that now report an empty volume.
     fn came_to_nothing(&self, empty: &BTreeSet<NodeId>) -> Result<bool, Error> {
         let Some(expected) = self.unattended.expected_names() else { return Ok(false) };
         let replica = &self.handles.replica;

@@ -1,9 +1,8 @@
-//! Members that nobody expects any more: the configuration says who belongs to an installation, and whoever
-//! was let in by its grant goes by it, too.
+//! Scales down by removing automatically admitted members that the configuration no longer lists.
 //!
-//! One is removed only when it is silent or draining, when most configurations of the remaining members no
-//! longer name it, and when the cluster survives it.
-//! A member that a person let in is a person's to remove.
+//! A member is removed only if it is unreachable or draining, a majority of the remaining members'
+//! configurations omit it, and the cluster keeps its quorum. Manually admitted members must be
+//! removed manually.
 
 use std::time::Duration;
 
@@ -33,7 +32,8 @@ pub(crate) struct Scaling {
     pub(crate) unattended: Unattended,
 }
 
-/// Why a member can be removed. Silent members go first, because that restores fault tolerance.
+/// Why a member can be removed. Unreachable members go first, because removing them restores fault
+/// tolerance.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 enum Absence {
     Silent,
@@ -41,19 +41,21 @@ enum Absence {
 }
 
 impl Scaling {
-    /// On the leader.
+    /// Background task that removes members missing from the configuration while this node is the
+    /// leader.
     pub(crate) async fn keep(self) {
         loop {
             tokio::time::sleep(LOOK).await;
             if self.handles.local.is_leader()
                 && let Err(error) = self.remove_unexpected().await
             {
-                tracing::debug!(%error, "who is not expected any more is looked at again");
+                tracing::debug!(%error, "the scale-down check failed; will retry");
             }
         }
     }
 
-    /// Whether the configuration decides who is a member.
+    /// Returns whether auto-bootstrap is configured, so that the configuration determines the
+    /// membership.
     pub(crate) fn is_configured(&self) -> bool {
         self.unattended.installation().is_some()
     }
@@ -66,22 +68,24 @@ impl Scaling {
     async fn remove_unexpected(&self) -> Result<(), Error> {
         for (absence, Member { node, name, .. }) in self.removable().await? {
             match loses(&self.surveyor.survey().await?.halves, node) {
-                // The member stops in any case, so keeping its vote would preserve no margin.
+                // The member is stopping anyway, so keeping it as a voter would not preserve any
+                // fault tolerance.
                 None | Some(Loss::Margin) => {}
                 Some(why @ (Loss::LastVoter | Loss::Quorum)) => {
-                    tracing::warn!(%node, %why, "a member that is not expected any more stays");
+                    tracing::warn!(%node, %why, "cannot remove a member that is no longer in the configuration");
                     continue;
                 }
             }
-            // Removal disconnects the member, and changing the voters may need its acknowledgement.
+            // Change the Raft membership first. That may need the member's acknowledgement, and
+            // marking it as removed disconnects it.
             if absence == Absence::Draining {
                 let removed = self.handles.replica.remove(node, Instant::now() + PATIENCE).await;
                 removed.map_err(|error| Error::WrongState(error.to_string().into()))?;
             }
             let change = SetStanding { node, standing: Standing::Removed };
             self.handles.system.commit(change, Instant::now() + PATIENCE).await?;
-            tracing::info!(%node, name, "it is not expected any more: removed");
-            // The others are judged by what is left.
+            tracing::info!(%node, name, "removed a member that is no longer in the configuration");
+            // Remove one member per round, so that the next is checked against the new membership.
             break;
         }
         Ok(())
@@ -107,7 +111,8 @@ impl Scaling {
         let mut files: Vec<(NodeId, Vec<String>)> =
             self.messenger.errand_to_others(ask, FAN_OUT).await;
         files.push((self.handles.local.node_id(), expected));
-        // Kubernetes does not update the files of a terminating pod, so those do not count.
+        // Ignore the configuration of departing members: Kubernetes does not update the files of a
+        // terminating pod.
         files.retain(|(node, _)| leaving.iter().all(|(_, member)| member.node != *node));
         let remaining = total - leaving.len();
         leaving.retain(|(_, member)| {
@@ -126,7 +131,7 @@ impl Scaling {
     }
 }
 
-/// Whether a member was let in under the grant of this join token.
+/// Returns whether a member was admitted under this join token's admission grant.
 fn came_by(token: TokenId, signatures: &[Signature]) -> bool {
     signatures.iter().any(|signature| {
         trust::decode::<Voucher>(&signature.bytes)

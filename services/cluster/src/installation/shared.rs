@@ -1,8 +1,9 @@
-//! What the expected members of an installation share: the secret, and the grant under which they found a
-//! cluster, join it and come back to it.
+//! The auto-bootstrap configuration that all expected members share: a secret, and the admission
+//! grant under which they bootstrap, join and rejoin.
 //!
-//! Whoever has the secret, and answers at the address that the configuration names for a member that is
-//! silent, is admitted. What a person removes ends the grant: from then on nobody is.
+//! A node is admitted if it knows the secret and is reachable at the configured address of a member
+//! that is not responding. Removing a member manually revokes the grant and ends automatic
+//! admission.
 
 use crypto::installation::join_token;
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,38 +22,39 @@ use zeroize::Zeroizing;
 /// Peer addresses of the expected members, by name.
 pub type Expected = BTreeMap<String, String>;
 
+/// A node's auto-bootstrap configuration.
 #[derive(Debug)]
 pub struct Installation {
     secret: SharedSecret,
-    /// Read again while the node runs.
+    /// The expected members. The list is reloaded while the node runs.
     expected: watch::Receiver<Expected>,
     authorized: Option<Authorized>,
     seams: Seams,
 }
 
-/// What operators signed beforehand.
+/// The admission grant and certificate names that operators signed before deployment.
 #[derive(Clone, Debug)]
 pub struct Authorized {
     pub operators: Operators,
     pub grant: AdmissionGrant,
-    /// What the certificates of all members may name; none where that is left to the configuration.
+    /// Host names allowed in every member's certificate. If empty, the configured names are used.
     pub names: BTreeSet<String>,
     pub names_signatures: Vec<Signature>,
 }
 
-/// The id of the join token that lets the expected members in.
+/// Returns the ID of the join token that auto-bootstrap uses to admit members.
 pub fn installation_token(lineage: Lineage) -> TokenId {
     TokenId(join_token(&lineage.0))
 }
 
-/// Under which a cluster is founded: its lineage, its operators, and their grant.
+/// The parameters of a new cluster: its lineage, its operators and their admission grant.
 pub(crate) struct Charter {
     pub(crate) pinned: Pinned,
     grant: AdmissionGrant,
     statement: GrantStatement,
 }
 
-/// Why an installation founds nothing.
+/// Why the auto-bootstrap configuration cannot be used to create a cluster.
 #[derive(Debug, Error)]
 pub enum NoCharter {
     #[error("the grant's statement: {0}")]
@@ -65,7 +67,7 @@ pub enum NoCharter {
     Names(Refused),
     #[error("the grant was made with another shared secret")]
     OtherSecret,
-    #[error("the time of the grant is over: have the operators sign another")]
+    #[error("the grant has expired: have the operators sign another")]
     Expired,
     #[error(transparent)]
     Random(#[from] NoEntropy),
@@ -89,7 +91,8 @@ impl Installation {
         self.expected.borrow().clone()
     }
 
-    /// Nodes that expect others, or have other operators, found nothing together.
+    /// Returns a digest of the expected members and the operators. Nodes bootstrap together only if
+    /// their digests match.
     pub(crate) fn expects(&self) -> [u8; 32] {
         let expected = self.expected.borrow();
         let names: Vec<&[u8]> = expected.keys().map(String::as_bytes).collect();
@@ -100,7 +103,7 @@ impl Installation {
         crypto::digest::sha256_parts(&[&names, &operators.unwrap_or_default()])
     }
 
-    /// Whether the other was read from the same files.
+    /// Returns whether `other` has the same secret, expected members and operators.
     pub fn is_as(&self, other: &Self) -> bool {
         let same = |parts: &[&[u8]]| crypto::digest::equal(&self.tag(parts), &other.tag(parts));
         same(&[b"same"]) && self.expects() == other.expects()
@@ -110,7 +113,8 @@ impl Installation {
         self.secret.tag(parts)
     }
 
-    /// The join token as it is shown to the cluster. `operators` is their digest when it was made.
+    /// Returns the join token in the form sent to the cluster. `operators` is the digest of the
+    /// operator keys when the token was created.
     pub(crate) fn shown(&self, lineage: Lineage, operators: &[u8; 32]) -> Zeroizing<String> {
         let id = installation_token(lineage);
         let secret = self.secret.join_secret(&lineage.0);
@@ -118,14 +122,14 @@ impl Installation {
         Zeroizing::new(format!("sj.{id}.{}.{lineage}.{operators}", secret.as_str()))
     }
 
-    /// The same with the private half of its grant's key.
+    /// Returns the join token with the admission grant's private key appended.
     pub(crate) fn ticket(&self, lineage: Lineage, operators: &[u8; 32]) -> Zeroizing<String> {
         let shown = self.shown(lineage, operators);
         let seed = self.secret.admitting_seed(&lineage.0);
         Zeroizing::new(format!("{}.{}", shown.as_str(), hex::encode(seed.as_slice())))
     }
 
-    /// The names for certificates, if the operators' files have any.
+    /// Verifies and returns the certificate names that operators signed, if any.
     pub(crate) fn signed_names(
         &self,
         pinned: &Pinned,
@@ -137,7 +141,8 @@ impl Installation {
         Ok(Some(files.names.clone()))
     }
 
-    /// The operators' own, or one that an operator signs who is made on the spot.
+    /// Returns the verified bootstrap parameters. If operators supplied no grant, one is signed
+    /// with an operator key derived from the shared secret.
     pub(crate) fn charter(&self) -> Result<Charter, NoCharter> {
         let (pinned, grant) = if let Some(Authorized { operators, grant, .. }) = &self.authorized {
             let statement: GrantStatement =
@@ -170,7 +175,7 @@ impl Installation {
         (Pinned::first(lineage, operators), AdmissionGrant { statement, signatures })
     }
 
-    /// A grant for whoever is expected, until it is revoked.
+    /// Builds the statement of a grant that admits any expected member until it is revoked.
     pub(crate) fn statement(&self, lineage: Lineage) -> GrantStatement {
         GrantStatement {
             lineage,
@@ -185,7 +190,7 @@ impl Installation {
         }
     }
 
-    /// Whether these are the operators that nobody but the installation has: one, made on the spot.
+    /// Returns whether the only operator key is the one derived from the shared secret.
     pub(crate) fn made(&self, lineage: Lineage, operators: &Operators) -> bool {
         operators.keys == [self.secret.operator(&lineage.0).public().0]
     }
@@ -194,7 +199,7 @@ impl Installation {
         self.secret.operator(&lineage.0)
     }
 
-    /// The changes that bring a grant into force.
+    /// Returns the state changes that create the join token and attach its admission grant.
     pub(crate) fn admit_by(
         &self,
         pinned: &Pinned,
@@ -218,7 +223,7 @@ impl Installation {
 }
 
 impl Charter {
-    /// The signatures under the first member's statement, which the grant's key gives.
+    /// Signs the first member's statement with the admission grant's key.
     pub(crate) fn vouch(&self, installation: &Installation, member: &Statement) -> Vec<Signature> {
         let key = installation.secret.admitting(&self.pinned.lineage.0);
         let signature = key.sign(crypto::sign::GRANTED_MEMBER, &member.to_bytes()).to_vec();

@@ -1,27 +1,28 @@
-//! A cluster that founded itself and came to nothing: a volume was lost before every expected member voted,
-//! and with it the quorum.
+//! Detects a failed auto-bootstrap: a lost volume cost the cluster its quorum before all expected
+//! members became voters.
 //!
-//! Nobody used it yet, and nobody can bring it back. Whoever belongs to it gives it up, so that the expected
-//! members found another one.
+//! Such a cluster is unused and cannot recover, so its members abandon it and bootstrap a new one.
 
 use std::collections::BTreeSet;
 
 use model::{Broken, Records, view};
 use model_types::{Namespace, NodeId};
 
-/// Whether nobody has anything in this state, and no person made it.
+/// Returns whether the state is safe to discard: it has no user data and was not bootstrapped
+/// manually.
 pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, Broken> {
     if view::cluster(records)?.is_none() {
         return Ok(true);
     }
     let unused = view::founding(records)?.is_some_and(|founding| !founding.used);
-    // The cluster makes keys for itself.
+    // System keys, which the cluster creates for itself, do not count as user data.
     let own = view::keys(records, &Namespace::system(), None, usize::MAX)?.len();
     Ok(unused && view::count_keys(records, None, own + 1)?.0 == own)
 }
 
-/// Whether a quorum is gone before all expected members belonged to it. Who never heard of voters was
-/// about to be told of them by one that is gone.
+/// Returns whether the quorum was lost before all expected members became voters. An empty voter
+/// set also counts, because the leader was then lost before it replicated the membership to this
+/// node.
 pub(crate) fn is_lost(
     halves: &[BTreeSet<NodeId>],
     expected: usize,
@@ -50,7 +51,8 @@ mod tests {
             (vec![nodes(&[1]), nodes(&[1, 2])], &[2], true),
             (vec![], &[1], true),
             (vec![], &[], false),
-            // Two of three are a quorum; and of three that are lost, people decide.
+            // Once all three members are voters, one loss leaves a quorum, and two losses require
+            // manual recovery.
             (vec![nodes(&[1, 2, 3])], &[1], false),
             (vec![nodes(&[1, 2, 3])], &[1, 2], false),
         ] {

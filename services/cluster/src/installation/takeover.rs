@@ -1,5 +1,5 @@
-//! A person comes to a cluster that founded itself: gets its first token, and puts the keys of real
-//! operators in the place of the one that was made on the spot.
+//! Hands an auto-bootstrapped cluster over to its operators: issues the first API token, and
+//! replaces the operator key derived from the shared secret with their own keys.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(10);
 const RETRY_LIMIT: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
+/// Lets operators take control of an auto-bootstrapped cluster.
 #[derive(Clone, Debug)]
 pub struct Takeover {
     handles: Handles,
@@ -35,19 +36,19 @@ pub struct Takeover {
     unattended: Unattended,
 }
 
-/// How a cluster that founded itself stands to its operators.
+/// The operator and admission status of an auto-bootstrapped cluster.
 #[derive(Clone, Debug)]
 pub struct Stewardship {
-    /// The operator's key was made on the spot.
+    /// Whether the operator key is still the one derived from the shared secret.
     pub made: bool,
     pub operators: Operators,
-    /// Expected members are admitted without a person.
+    /// Whether expected members are admitted automatically.
     pub admits: bool,
-    /// Other expected members that do not vote and serve yet.
+    /// The other expected members that are not yet serving as voters.
     pub missing: Vec<String>,
 }
 
-/// What a caller has to know of a cluster.
+/// The details that a client needs to connect to the cluster.
 #[derive(Clone, Debug)]
 pub struct Introduction {
     pub node: NodeId,
@@ -55,18 +56,19 @@ pub struct Introduction {
     pub lineage: Lineage,
     /// The certificates to trust, in PEM.
     pub ca: String,
-    /// Where its members answer callers, this node first.
+    /// The API addresses of the members, with this node first.
     pub addresses: Vec<String>,
 }
 
-/// What operators sign to take over, each `None` where there is nothing to sign.
+/// The statements that operators sign to take over the cluster. A field is `None` if it needs no
+/// signature.
 #[derive(Clone, Debug)]
 pub struct Unsigned {
     pub operators: Option<Vec<u8>>,
     pub grant: Option<Vec<u8>>,
 }
 
-/// Signatures over [`Unsigned`], 64 bytes each, one after another.
+/// The operators' concatenated 64-byte signatures over each statement in [`Unsigned`].
 #[derive(Clone, Debug, Default)]
 pub struct Signed {
     pub operators: Vec<u8>,
@@ -83,7 +85,7 @@ impl Takeover {
         Self { handles, roster, messenger, unattended }
     }
 
-    /// `None` where a person founded the cluster.
+    /// Returns the takeover status, or `None` if the cluster was bootstrapped manually.
     pub async fn stewardship(&self) -> Result<Option<Stewardship>, Error> {
         self.messenger.follow(Instant::now() + RETRY_LIMIT).await?;
         if self.handles.local.read(|view| view::founding(view))?.is_none() {
@@ -109,7 +111,8 @@ impl Takeover {
         }))
     }
 
-    /// The token with every duty, made anew: the one before is good no more. Refused once it was used.
+    /// Issues a new bootstrap token with every role and invalidates the previous one. Fails once
+    /// the bootstrap token has been used.
     pub async fn first_token(&self) -> Result<Zeroizing<String>, Error> {
         across_elections(|| async {
             let Minted { id, text, digest } = mint(self.handles.local.seams(), "sr", "")?;
@@ -134,17 +137,17 @@ impl Takeover {
         })
     }
 
-    /// What has to be signed so that `after` are the operators. With `renew` the expected members are
-    /// admitted without a person again, where that was over.
+    /// Returns the statements to sign to make `after` the cluster's operators. `renew` also
+    /// re-enables automatic admission.
     pub async fn prepare(&self, after: Operators, renew: bool) -> Result<Unsigned, Error> {
         after.check().map_err(|error| Error::Invalid(error.to_string().into()))?;
-        let none = || Error::WrongState("a person founded this cluster".into());
+        let none = || Error::WrongState("this cluster was bootstrapped manually".into());
         let Stewardship { made, operators, admits, .. } =
             self.stewardship().await?.ok_or_else(none)?;
         let installation = self.unattended.installation().ok_or_else(none)?;
         let changes = made && operators != after;
         if !changes && !after.keys.iter().all(|key| operators.keys.contains(key)) {
-            let why = "that operator key is none of this cluster's operators";
+            let why = "that operator key does not belong to any of this cluster's operators";
             return Err(Error::Invalid(why.into()));
         }
         let statement = self.handles.local.read(|view| {
@@ -171,9 +174,9 @@ impl Takeover {
         })
     }
 
-    /// Puts into force what [`Takeover::prepare`] asked for.
+    /// Commits the statements from [`Takeover::prepare`] with the operators' signatures.
     pub async fn take_over(&self, unsigned: Unsigned, signed: &Signed) -> Result<(), Error> {
-        let none = || Error::WrongState("a person founded this cluster".into());
+        let none = || Error::WrongState("this cluster was bootstrapped manually".into());
         let installation = self.unattended.installation().ok_or_else(none)?;
         let mut operators = self.roster.pinned().operators.clone();
         let link = match unsigned.operators {
@@ -209,10 +212,11 @@ impl Takeover {
         }
     }
 
-    /// On the leader.
+    /// Handles a takeover RPC on the leader.
     pub(crate) async fn answer(&self, errand: TakeoverErrand) -> Result<(), Error> {
         match self.execute(errand).await {
-            // Both requests are safe to repeat, and only this error makes another node repeat them.
+            // Takeover requests are safe to repeat. Report `NotLeader`, the only error that makes
+            // the sender retry.
             Err(Error::OutcomeUnknown) => Err(Error::NotLeader { leader: None }),
             outcome => outcome,
         }
@@ -235,7 +239,7 @@ impl Takeover {
                     (pinned, _) = pinned.after(std::slice::from_ref(&link));
                     let change = RotateOperators { link };
                     self.handles.system.commit(change, until).await?;
-                    tracing::info!("operators took over from the key that was made on the spot");
+                    tracing::info!("operators took over from the key derived from the shared secret");
                 }
                 if let Some(grant) = grant {
                     self.renew_grant(&pinned, &grant, until).await?;
@@ -254,13 +258,13 @@ impl Takeover {
         let installation = self
             .unattended
             .installation()
-            .ok_or_else(|| Error::Internal("no [bootstrap] here".into()))?;
+            .ok_or_else(|| Error::Internal("the leader has no [bootstrap] in its configuration".into()))?;
         let statement = pinned
             .verify_grant(grant)
             .map_err(|refused| Error::Invalid(format!("the grant: {refused}").into()))?;
         if statement != installation.statement(pinned.lineage) {
             return Err(Error::Invalid(
-                "the grant has other bounds than the installation's".into(),
+                "the grant does not match the [bootstrap] configuration".into(),
             ));
         }
         self.unattended.end_grant(until).await?;
@@ -270,12 +274,13 @@ impl Takeover {
         Ok(())
     }
 
-    /// Marks the first token as used when somebody uses it: it is handed out no more.
+    /// Background task that records the first use of the bootstrap token, after which it cannot be
+    /// reissued.
     pub(crate) async fn claim_first_token(self) {
         loop {
             self.handles.system.first_token_used().await;
             let until = Instant::now() + PATIENCE;
-            // Its next use tries again.
+            // If this fails, the next use of the token triggers a retry.
             if let Err(error) = self.handles.system.commit(ClaimFirstToken, until).await {
                 tracing::debug!(%error, "the first token is not marked as used yet");
             }
@@ -283,7 +288,8 @@ impl Takeover {
     }
 }
 
-/// Repeats a request while there is no leader. Elections are likely just after the founding, when hosts are busy.
+/// Retries a request while there is no leader. Elections are likely just after bootstrap, when
+/// hosts are busy.
 async fn across_elections<T, F: Future<Output = Result<T, Error>>>(
     request: impl Fn() -> F,
 ) -> Result<T, Error> {

@@ -1,4 +1,5 @@
-//! Whom the cluster admits without a person: what its state says of the installation's join token and grant.
+//! Automatic admission of members, based on the auto-bootstrap join token and grant in the
+//! replicated state.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -16,9 +17,10 @@ use super::shared::{Installation, installation_token};
 use crate::handles::Handles;
 use crate::roster::Roster;
 
-/// For one node to answer at the address that is configured for it.
+/// The timeout for connecting to a joining node at its configured address.
 const DIAL: Duration = Duration::from_secs(3);
 
+/// Decides which nodes may join without an operator's approval.
 #[derive(Clone, Debug)]
 pub struct Unattended {
     handles: Handles,
@@ -27,20 +29,22 @@ pub struct Unattended {
     installation: Arc<OnceLock<Arc<Installation>>>,
 }
 
-/// The installation's join token and grant, as the state has them.
+/// The status of the auto-bootstrap join token and admission grant.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct InstallationStatus {
-    /// An operator's key that everybody can make who has the secret, until a person takes over.
+    /// Whether the operator key can still be derived from the shared secret, because no operator
+    /// has taken over yet.
     pub operator_made: bool,
-    /// `None` where nobody is admitted any more without a person.
+    /// The active admission grant, or `None` if automatic admission has ended.
     pub grant: Option<Granted>,
-    /// Nobody used the first token yet.
+    /// Whether the bootstrap token is still unused.
     pub first_token_waits: bool,
 }
 
+/// The expiry and use count of an admission grant.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Granted {
-    /// `None`: until it is revoked.
+    /// When the grant expires. `None` means that it is valid until revoked.
     pub expires_at: Option<Time>,
     pub uses: u32,
 }
@@ -50,7 +54,7 @@ impl Unattended {
         Self { handles, peers, roster, installation: Arc::default() }
     }
 
-    /// Told once, at the start of a node that is configured for it.
+    /// Sets the auto-bootstrap configuration. Called once at startup, if the node has one.
     pub fn belongs_to(&self, installation: Arc<Installation>) {
         let _ = self.installation.set(installation);
     }
@@ -59,12 +63,12 @@ impl Unattended {
         self.installation.get().map(|installation| &**installation)
     }
 
-    /// The id of the installation's join token, whether there is one or not.
+    /// Returns the ID of the auto-bootstrap join token, which may not exist.
     pub(crate) fn token(&self) -> TokenId {
         installation_token(self.handles.local.lineage())
     }
 
-    /// The names of the expected members, or none where no installation is configured.
+    /// Returns the names of the expected members, or `None` if auto-bootstrap is not configured.
     pub(crate) fn expected_names(&self) -> Option<Vec<String>> {
         self.installation().map(|installation| installation.expected().into_keys().collect())
     }
@@ -73,24 +77,26 @@ impl Unattended {
         self.handles.local.lineage()
     }
 
-    /// The identity key that the other members know this node by.
+    /// Returns this node's public identity key from its member record.
     pub(crate) fn own_identity(&self) -> Option<Vec<u8>> {
         Some(self.roster.peer(self.handles.local.node_id())?.statement.identity)
     }
 
-    /// Whether the node of this identity key was a member and is none any more.
+    /// Returns whether this identity key belongs only to removed members.
     pub(crate) fn was_removed(&self, identity: &[u8]) -> Result<bool, Error> {
         let members = self.handles.local.read(|view| view::members(view))?;
         let of_it = |member: &&Member| {
             trust::decode::<Statement>(&member.statement)
                 .is_ok_and(|statement| statement.identity == identity)
         };
-        // One slot may have been several members, one after another.
+        // A node that rejoins with the same HSM reuses its identity key, so several member records
+        // may match.
         let mut standings = members.iter().filter(of_it).map(|member| member.standing).peekable();
         Ok(standings.peek().is_some() && standings.all(|standing| standing == Standing::Removed))
     }
 
-    /// The digest of the operators that the installation's join token names, while it admits.
+    /// Returns the digest of the operator keys embedded in the auto-bootstrap join token, or `None`
+    /// if automatic admission is off.
     pub(crate) fn admits(&self) -> Result<Option<[u8; 32]>, Error> {
         let Some(installation) = self.installation() else { return Ok(None) };
         let id = self.token();
@@ -99,7 +105,7 @@ impl Unattended {
             let now = self.handles.local.now().max(view::now(view)?);
             let token = view::join_token(view, id)?.filter(|token| token.expires_at > now);
             let Some((token, grant)) = token.zip(view::grant(view, id)?) else { return Ok(None) };
-            // Other operators took over, and signed nothing yet.
+            // The grant no longer verifies if the operators changed and have not signed a new one.
             if pinned.verify_grant(&grant).is_err() {
                 return Ok(None);
             }
@@ -118,8 +124,8 @@ impl Unattended {
         })
     }
 
-    /// Whoever joins under the installation's grant answers at the address that is configured for the
-    /// name. The handshake of the request proved `identity`.
+    /// Checks that the joining node is reachable at the address configured for `name`. `identity`
+    /// is the key that it proved in the TLS handshake.
     pub(crate) async fn expects(&self, name: &str, identity: &[u8]) -> Result<(), Error> {
         let installation = self.installation().ok_or_else(|| {
             Error::Internal("the leader has no [bootstrap] in its configuration".into())
@@ -131,12 +137,13 @@ impl Unattended {
         let deadline = Instant::now() + DIAL;
         match self.peers.introduce(address, deadline).await {
             Ok(server) if server.server_spki == identity => Ok(()),
-            Ok(_) => Err(Error::Internal(format!("another node than {name} answers at {address}"))),
+            Ok(_) => Err(Error::Internal(format!("a node other than {name} answers at {address}"))),
             Err(error) => Err(Error::Internal(format!("{name} does not answer: {error}"))),
         }
     }
 
-    /// What `status` shows; `None` where the cluster admits nobody by itself and never did.
+    /// Returns the auto-bootstrap status, or `None` if the cluster has never admitted nodes
+    /// automatically.
     pub(crate) fn status(&self) -> Result<Option<InstallationStatus>, Error> {
         let id = self.token();
         let pinned = self.roster.pinned();
@@ -164,7 +171,8 @@ impl Unattended {
         })
     }
 
-    /// From here on nobody is admitted without a person.
+    /// Ends automatic admission by revoking the auto-bootstrap join token. Returns whether the
+    /// token existed.
     pub(crate) async fn end_grant(&self, until: Instant) -> Result<bool, Error> {
         let id = self.token();
         if self.handles.local.read(|view| view::join_token(view, id))?.is_none() {

@@ -1,7 +1,8 @@
-//! The leader's side of a join: who may ask, what its slot has to prove, whose place it takes.
+//! The leader's side of a join: checks the join token, challenges the node's HSM, and decides which
+//! member it replaces.
 //!
-//! Whoever proves a member's own identity key has its slot, and lost its volume: it may take that place.
-//! Another slot says so (`strongroom join --replace`).
+//! A node that proves an existing member's identity key has kept its HSM but lost its volume, and
+//! may replace that member. A node with a different HSM must use `strongroom join --replace`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +36,7 @@ pub(crate) struct Admissions {
 }
 
 enum Asked {
-    /// As before format 3.
+    /// The join request used before state format 3, which has no HSM challenge.
     Plainly(Ask),
     New(Apply),
     Proved(Proof),
@@ -62,16 +63,17 @@ impl Asked {
     }
 }
 
-/// What the state says to a request.
+/// The parts of the replicated state that are relevant to a join request.
 struct Known {
     format: u16,
-    /// The last join of these keys by this token.
+    /// The most recent join request with the same node keys and join token.
     join: Option<Join>,
-    /// The token is as it should be, as far as its secret goes.
+    /// Whether the join token exists and its secret matches.
     allowed: bool,
-    /// And it has uses left, time left, and is for this name and zone.
+    /// Whether the join token is authentic, unexpired, not used up, and valid for this name and
+    /// zone.
     usable: bool,
-    /// The member of this name.
+    /// The existing member with the same name as the joining node.
     namesake: Option<Member>,
     grant: Option<AdmissionGrant>,
 }
@@ -91,12 +93,13 @@ impl Admissions {
             | JoinRequest::Greet(_)
             | JoinRequest::Delegate(_)
             | JoinRequest::Process => {
-                return JoinAnswer::Refused("only a request to join is relayed".into());
+                return JoinAnswer::Refused("only join requests can be relayed".into());
             }
         };
-        // The handshake proved `spki`; whoever asks for another key does not hold it.
+        // The TLS handshake proved possession of `spki` only, so reject a request for any other
+        // identity key.
         if asked.ask().identity != spki {
-            let why = "the identity key is not the one of the connection";
+            let why = "the identity key must match the key of the connection";
             return JoinAnswer::Refused(why.into());
         }
         match self.consider(&asked).await {
@@ -124,7 +127,8 @@ impl Admissions {
         let until = Instant::now() + PATIENCE;
         self.handles.replica.barrier(until).await?;
         let known = self.known(&ticket, &digest, ask)?;
-        // Under the installation's grant a place is given to who answers at the place's own address.
+        // With the auto-bootstrap token, the node must be reachable at the address configured for
+        // its name.
         let unattended = ticket.id == self.unattended.token();
         if unattended && known.allowed {
             self.unattended.expects(&ask.name, &ask.identity).await?;
@@ -139,7 +143,7 @@ impl Admissions {
                 JoinStatus::Approved => return self.admission(join.node),
             }
         }
-        // A stranger without a token writes nothing into the log.
+        // A caller without a valid join token must not cause any write to the Raft log.
         if !known.allowed {
             return Err(Error::Forbidden);
         }
@@ -165,7 +169,7 @@ impl Admissions {
         };
         let Asked::Proved(Proof { challenge, sealed, .. }) = asked else {
             if matches!(asked, Asked::Plainly(_)) {
-                let why = "it does not answer the challenge that format 3 asks for";
+                let why = "the node must answer the HSM challenge that format 3 requires: upgrade it";
                 return Err(Error::Invalid(why.into()));
             }
             return Ok(JoinAnswer::Challenge(Box::new(self.challenges.make(&asker).await?)));
@@ -223,7 +227,7 @@ impl Admissions {
         })
     }
 
-    /// As programs before format 3 ask.
+    /// Handles a join request as releases before state format 3 did, without an HSM challenge.
     async fn ask_plainly(
         &self,
         ticket: &Ticket,
@@ -251,7 +255,7 @@ impl Admissions {
         self.asked(change, None, until).await
     }
 
-    /// Writes down that a node asks, and answers where its join stands then.
+    /// Commits the join request and returns its resulting status.
     async fn asked<C>(
         &self,
         change: C,
@@ -268,7 +272,7 @@ impl Admissions {
         }
     }
 
-    /// Whose place the joiner takes.
+    /// Returns the member that the joining node replaces, if any.
     fn place(known: &Known, asked: &Asked, lost: Option<NodeId>) -> Result<Option<NodeId>, Error> {
         if lost.is_some() {
             return Ok(lost);
@@ -276,15 +280,15 @@ impl Admissions {
         let Some(namesake) = &known.namesake else { return Ok(None) };
         let statement: Option<Statement> = trust::decode(&namesake.statement).ok();
         let ask = asked.ask();
-        // The handshake proved it.
+        // The identity key in the request can be trusted, because the TLS handshake proved it.
         let same_slot = statement.is_some_and(|statement| statement.identity == ask.identity);
         if same_slot || asked.replaces() {
             return Ok(Some(namesake.node));
         }
         Err(Error::AlreadyExists(
             format!(
-                "the node {} is member {} with another slot, whose place is taken with `--replace` \
-             only: it",
+                "use `--replace` to replace a member that has another slot: the node {} (member \
+                 {})",
                 ask.name, namesake.node
             )
             .into(),
@@ -322,8 +326,9 @@ impl Admissions {
         self.admission(node)
     }
 
-    /// Whoever took a KEK has run: it may have voted and acknowledged entries, and would come back
-    /// under its id with an empty log.
+    /// Returns whether the member has run before, as a voter or by importing a KEK. It may then
+    /// have voted or acknowledged entries, so it must not return under the same ID with an empty
+    /// log.
     fn has_run(&self, node: NodeId) -> Result<bool, Error> {
         let votes = self.handles.replica.status().voters.iter().any(|half| half.contains(&node));
         let took = |epoch: &KekEpoch| epoch.acknowledged.contains(&node);
@@ -359,7 +364,8 @@ fn awaits(join: Join, grant: Option<AdmissionGrant>) -> JoinAnswer {
     }
 }
 
-/// Operators read both when they approve. The configuration of a node has the same rule.
+/// Validates a node name or zone, which operators read when they approve a join. The node
+/// configuration enforces the same rule.
 fn check_name(what: &str, name: &str) -> Result<(), Error> {
     NodeName::new(name)
         .map(drop)

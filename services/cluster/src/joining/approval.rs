@@ -1,4 +1,4 @@
-//! What operators see of the nodes that ask to join, and how they admit one.
+//! Lets operators list and approve join requests.
 
 use std::sync::Arc;
 
@@ -12,6 +12,7 @@ use crate::handles::Handles;
 use crate::roster::Roster;
 use crate::unsigned::unsigned;
 
+/// Lists and approves join requests.
 #[derive(Clone, Debug)]
 pub struct Approvals {
     handles: Handles,
@@ -41,8 +42,8 @@ impl Approvals {
             .await
     }
 
-    /// Admits a node. `signatures` are those of operators over the statement's bytes, 64 bytes each,
-    /// one after another. They are verified before anything is proposed, and by every node after it.
+    /// Admits a node. `signatures` is the concatenation of the operators' 64-byte signatures over
+    /// `statement`. They are verified before the change is proposed, and again by every node.
     pub async fn approve(
         &self,
         invocation: &mut Invocation,
@@ -61,7 +62,7 @@ impl Approvals {
         let signatures =
             trust::attribute(&self.roster.pinned().operators.keys, MEMBER, &statement, signatures);
         if let Err(refused) = self.roster.pinned().verify_member(node, &statement, &signatures) {
-            tracing::warn!(node = node.0, %refused, "an approval is not signed as it must be");
+            tracing::warn!(node = node.0, %refused, "rejected a join approval that lacks valid operator signatures");
             return Err(unsigned(&refused));
         }
         if let Some(replaced) = self.places.replaced_by(node)? {

@@ -1,9 +1,10 @@
-//! The unwrap challenge: does the private half of a joiner's enrolment key sit behind an unwrap?
+//! The unwrap challenge, which proves that a joining node's HSM can import a KEK with its enrolment
+//! key.
 //!
-//! The leader makes a KEK that is worth nothing and wraps it to the joiner's enrolment key and to its
-//! own. A slot takes it in like any other, so only one that can take a share of the real KEK can seal
-//! under it. What is sealed is a digest of who asks: the answer of one joiner is none for another.
-//! Both slots forget the KEK again. Nothing of it is in the state; a new leader asks anew.
+//! The leader generates a throwaway KEK and wraps it to the joining node and to itself. The node
+//! imports it like a real KEK and uses it to encrypt a digest of its own identity, so no other node
+//! can reuse the response. Both HSMs then destroy the KEK. Challenges are not replicated, so a new
+//! leader issues a new one.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -22,13 +23,14 @@ use crate::lock::lock;
 use crate::protocol::Challenge;
 use crate::roster::Roster;
 
-/// Also in the additional data of what is sealed.
+/// The domain separator of the challenge digest, also used as AAD when the digest is encrypted.
 const LABEL: &str = "strongroom.challenge.v1";
 const TTL: Duration = Duration::from_secs(30);
-/// As many joiners may be at it at the same time.
+/// The maximum number of outstanding challenges.
 const MOST: usize = 32;
 
-/// Who asks, as it proved in the handshake and as it says.
+/// The joining node's identity key, proved in the TLS handshake, and the other details that it
+/// claims.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
 pub(crate) struct Asker<'a> {
     pub(crate) lineage: Lineage,
@@ -37,7 +39,7 @@ pub(crate) struct Asker<'a> {
     pub(crate) identity: &'a [u8],
 }
 
-/// The challenges that this node made as leader. Clones remember the same.
+/// The outstanding challenges that this node issued as leader. Clones share state.
 #[derive(Clone, Debug)]
 pub(crate) struct Challenges {
     handles: Handles,
@@ -50,7 +52,7 @@ type Open = BTreeMap<[u8; 16], Made>;
 
 #[derive(Debug)]
 struct Made {
-    /// The leader's own share: without it the KEK would be gone.
+    /// The throwaway KEK wrapped to the leader, which needs it to verify the response.
     share: Vec<u8>,
     canary: Vec<u8>,
     expected: [u8; 32],
@@ -63,7 +65,8 @@ impl Challenges {
     }
 
     pub(crate) async fn make(&self, asker: &Asker<'_>) -> Result<Challenge, Error> {
-        // Before the slot works for it, and when it is made.
+        // Check capacity before doing any HSM work. It is checked again when the challenge is
+        // stored.
         drop(self.room()?);
         let own = self.roster.peer(self.handles.local.node_id());
         let own = own.ok_or(Error::NotLeader { leader: None })?.statement.enrolment;
@@ -71,7 +74,7 @@ impl Challenges {
         let recipients = vec![asker.enrolment.to_vec(), own];
         let made = self.slot.make_epoch(KekId(id), recipients).await.map_err(unserved)?;
         let [share, own]: [Vec<u8>; 2] = made.shares.try_into().map_err(|_| {
-            unserved(HsmError::Device("it made other shares than for the two recipients".into()))
+            unserved(HsmError::Device("expected one wrapped KEK for each of the two recipients".into()))
         })?;
         let (canary, until) = (made.canary, Instant::now() + TTL);
         let expected = transcript(id, asker);
@@ -80,7 +83,8 @@ impl Challenges {
         Ok(Challenge { id, share, canary })
     }
 
-    /// Whether `sealed` answers a challenge that this node made for this asker. It can be tried once.
+    /// Returns whether `sealed` is the correct response to challenge `id` for this joining node.
+    /// Each challenge allows one attempt.
     pub(crate) async fn is_answered(
         &self,
         id: [u8; 16],
@@ -89,7 +93,8 @@ impl Challenges {
     ) -> Result<bool, Error> {
         let made = lock(&self.open).remove(&id);
         let Some(made) = made.filter(|made| made.until > Instant::now()) else {
-            // Another node led when it was made, or it took too long: it asks again.
+            // The challenge has expired or was issued by another leader. This error makes the
+            // joining node start over.
             return Err(Error::NotLeader { leader: None });
         };
         if made.expected != transcript(id, asker) {
@@ -112,7 +117,8 @@ impl Challenges {
         }
     }
 
-    /// Where one more may be put; those that are over leave first.
+    /// Locks the outstanding challenges and drops expired ones. Fails if there is no room for
+    /// another.
     fn room(&self) -> Result<MutexGuard<'_, Open>, Error> {
         let (mut open, now) = (lock(&self.open), Instant::now());
         open.retain(|_, made| made.until > now);
@@ -123,7 +129,8 @@ impl Challenges {
     }
 }
 
-/// On the joiner: takes the KEK in, seals who it is, and lets the KEK go.
+/// Answers a challenge on the joining node: imports the throwaway KEK, encrypts a digest of the
+/// node's identity, and destroys the KEK.
 pub(crate) async fn answer(
     slot: &Slot,
     challenge: &Challenge,

@@ -1,7 +1,8 @@
-//! The joiner's side: it asks until it is admitted, and believes only whom its token leads to.
+//! The joining node's side of the join protocol. It retries until it is admitted, and uses its join
+//! token as the only trust anchor.
 //!
-//! Before it shows the token to a server it checks that the operators that the token names signed for the
-//! key that the server just proved in the handshake.
+//! Before sending the token to a server, it checks that the operators named in the token have
+//! signed the key that the server proved in the TLS handshake.
 
 use std::time::Duration;
 
@@ -24,47 +25,49 @@ use crate::protocol::{Admission, Apply, Ask, JoinAnswer, JoinRequest, Proof, Vou
 const POLL: Duration = Duration::from_millis(500);
 const CALL: Duration = Duration::from_secs(5);
 
-/// A node that is not a member yet, as it wants to be known.
+/// The details with which a node asks to become a member.
 #[derive(Clone, Debug)]
 pub struct Newcomer {
     pub name: String,
     pub api_address: String,
     pub peer_address: String,
     pub zone: Option<String>,
-    /// The newest format of the state that it reads.
+    /// The newest state format that the node supports.
     pub format_max: u16,
-    /// Take the place of the member of this name, whose slot is lost. Whoever has the slot of the
-    /// member, and not its data, does so unasked.
+    /// Whether to replace the member with the same name, whose HSM was lost. Not needed if the node
+    /// still has that member's HSM and lost only its data.
     pub replace: bool,
 }
 
-/// What the joiner shows while it waits.
+/// Progress reported to the user while a node waits to join.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Progress {
-    /// No server answered as it should; it goes on trying.
+    /// No server has given a valid response yet. The node keeps retrying.
     Waiting { why: String },
-    /// An operator has to compare this fingerprint and sign.
+    /// The request is waiting for an operator to check this fingerprint and approve it.
     Pending { node: NodeId, fingerprint: String },
 }
 
-/// A member, though no replica runs yet: what `node` writes down before it starts one.
+/// The result of a successful join, which the node persists before it starts its replica.
 #[derive(Clone, Debug)]
 pub struct Admitted {
     pub cluster: ClusterId,
     pub node: NodeId,
     pub pinned: Pinned,
-    /// Verified; the seeds of the roster.
+    /// The members whose operator signatures were verified. They are the node's initial trusted
+    /// peers.
     pub members: Vec<Member>,
     pub authority_pem: String,
 }
 
+/// Why a node failed to join a cluster.
 #[derive(Debug, Error)]
 pub enum JoinError {
     #[error("the join token is malformed")]
     Token,
-    #[error("the slot: {0}")]
+    #[error("HSM slot error: {0}")]
     Slot(#[from] HsmError),
-    #[error("the peers' wire: {0}")]
+    #[error("cannot set up the peer transport: {0}")]
     Peers(#[from] transport::SetupError),
     #[error("the cluster refuses: {0}")]
     Refused(String),
@@ -72,7 +75,8 @@ pub enum JoinError {
     Deadline(String),
 }
 
-/// Asks until it is admitted, refused, or out of time. `addresses` are peer addresses of members.
+/// Requests membership until the node is admitted or rejected, or the deadline passes. `addresses`
+/// are the peer addresses of existing members.
 pub async fn join(
     slot: &Slot,
     token: &str,
@@ -119,7 +123,7 @@ pub async fn join(
     }
 }
 
-/// The wire of a node that belongs to no cluster: it knows nobody.
+/// Creates the peer transport for a node that has no cluster yet, and so has no trusted peers.
 pub fn stranger(
     slot: &Slot,
     keys: &NodeKeys,
@@ -143,16 +147,16 @@ enum Heard {
     Refused(String),
 }
 
-/// Why a server was not believed, or could not be asked. Another may do better.
+/// Why a join attempt through one server failed. Another server may succeed.
 #[derive(Debug, Error)]
 enum Doubt {
     #[error(transparent)]
     Call(#[from] CallError),
-    #[error("its answer does not decode")]
+    #[error("its response is malformed")]
     Malformed,
     #[error(transparent)]
     Unbelieved(#[from] Unbelieved),
-    #[error("it answered something else")]
+    #[error("it sent an unexpected response")]
     Unexpected,
     #[error("{0}")]
     Unavailable(String),
@@ -179,7 +183,7 @@ impl Asking<'_> {
         };
         let pinned = self.ticket.pins(&operators, &links)?;
         Ticket::believe(&pinned, &member, &server.server_spki)?;
-        // Only now is the token shown.
+        // The server is now authenticated, so it is safe to send the join token.
         let request = if current < ENROLMENT_FORMAT {
             JoinRequest::Ask(Box::new(self.question()))
         } else {
@@ -248,7 +252,8 @@ impl Asking<'_> {
         }
     }
 
-    /// The format of the cluster's state. Whoever does not know the question knows one format.
+    /// Queries the cluster's state format. A server that does not recognize the query supports only
+    /// the oldest format.
     async fn format(&self, server: &Introduction, deadline: Instant) -> Result<u16, Doubt> {
         match tell(server, &JoinRequest::Format, deadline).await {
             Err(Doubt::Call(CallError::Refused(Refusal::Invalid(_)))) => Ok(FORMAT_OLDEST),
@@ -271,7 +276,7 @@ impl Asking<'_> {
         Ok(Admitted { cluster, node, pinned, members, authority_pem })
     }
 
-    /// Whether a statement says exactly what was asked.
+    /// Checks that a member statement has the expected lineage and this node's name and keys.
     fn is_mine(&self, pinned: &Pinned, statement: &Statement) -> Result<(), Unbelieved> {
         let same = statement.lineage == pinned.lineage
             && statement.name == self.me.name
@@ -281,7 +286,7 @@ impl Asking<'_> {
     }
 }
 
-/// Asks a server, which may say that it can not answer now.
+/// Sends a request to a server, and turns an `Unavailable` response into an error.
 async fn tell(
     server: &Introduction,
     request: &JoinRequest,
@@ -297,7 +302,7 @@ async fn tell(
     }
 }
 
-/// A joiner admits nobody.
+/// An empty set of trusted peers, for a node that has not joined yet.
 #[derive(Debug)]
 struct Nobody;
 

@@ -1,7 +1,7 @@
-//! Whose place a new node takes.
+//! Checks whether a joining node may replace the member with the same name.
 //!
-//! A place is taken by a node of the same name. The member must not answer any more, and the removal must
-//! not hurt what `survives`. The old one goes in the same command in which the new one comes.
+//! The old member must be unreachable, and removing it must not reduce fault tolerance. One log
+//! entry removes the old member and adds the new one.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::messenger::Messenger;
 use crate::protocol::Message;
 use crate::surveyor::Surveyor;
 
-/// A member that still runs answers within this.
+/// A member that does not respond within this time is considered stopped.
 const ANSWERS: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
@@ -26,13 +26,13 @@ pub(crate) struct Places {
 }
 
 impl Places {
-    /// Whether a member's place may be taken: it is silent, and nothing gets worse without it.
+    /// Checks that the member is unreachable and that removing it does not reduce fault tolerance.
     pub(crate) async fn may_go(&self, node: NodeId) -> Result<(), Error> {
         let answers = node == self.handles.local.node_id()
             || self.messenger.call(node, &Message::Clock, ANSWERS).await.is_ok();
         if answers {
             return Err(Error::WrongState(
-                format!("node {node} answers still: stop it first, then take its place").into(),
+                format!("node {node} is still running: stop it first, then replace it").into(),
             ));
         }
         let survey = self.surveyor.survey().await?;
@@ -42,7 +42,7 @@ impl Places {
         }
     }
 
-    /// The member that goes when this node comes, if it is there still.
+    /// Returns the member that the joining `node` replaces, unless it has already been removed.
     pub(crate) fn replaced_by(&self, node: NodeId) -> Result<Option<NodeId>, Error> {
         self.handles.local.read(|view| {
             let enrolment = view::enrolment(view, node)?;

@@ -1,4 +1,5 @@
-//! Answers on the join lane, where nodes ask that are no members yet, and members that were away.
+//! Handles the join channel, used by nodes that want to join and by members that this node does not
+//! recognize yet.
 
 use std::sync::Arc;
 
@@ -17,7 +18,7 @@ use crate::protocol::{JoinAnswer, JoinRequest, Message, Reply, SignedDelegation,
 use crate::roster::Roster;
 use crate::whereabouts::Whereabouts;
 
-/// Members in one introduction, and signatures under one change of the operators.
+/// The maximum number of members in an introduction, and of signatures on one operator change.
 const BROUGHT_MAX: usize = 128;
 
 #[derive(Clone, Debug)]
@@ -32,8 +33,8 @@ pub(crate) struct Reception {
 }
 
 impl Reception {
-    /// The caller proved its key in the handshake; it may be a member by now, who was admitted since it
-    /// asked last.
+    /// Handles a request from a caller that proved its key in the TLS handshake. The caller may
+    /// have become a member since its previous request.
     pub(crate) async fn answer(&self, from: Caller, request: &[u8]) -> Result<Vec<u8>, Refusal> {
         let spki = match from {
             Caller::Stranger { spki } => spki,
@@ -107,7 +108,7 @@ impl Reception {
 
     async fn follow(&self, spki: &[u8], links: Vec<OperatorsLink>) -> JoinAnswer {
         if links.iter().any(|link| link.signatures.len() > BROUGHT_MAX) {
-            return JoinAnswer::Refused(format!("a change has at most {BROUGHT_MAX} signatures"));
+            return JoinAnswer::Refused(format!("an operator change must have at most {BROUGHT_MAX} signatures"));
         }
         let roster = Arc::clone(&self.roster);
         let follow = move || {
@@ -117,12 +118,12 @@ impl Reception {
         self.verifier.verify(spki, Brought::Operators, follow).await
     }
 
-    /// Who is signed for is a member, unless this node's own state says that it was removed. The state
-    /// is asked first, since that costs nothing.
+    /// Accepts operator-signed member records from an unknown peer, unless the local state shows
+    /// that the peer was removed. The cheap state checks run before signature verification.
     async fn meet(&self, spki: &[u8], members: Vec<Member>) -> JoinAnswer {
         let unsigned = || JoinAnswer::Refused("no operator signed for this key".into());
         if members.len() > BROUGHT_MAX {
-            return JoinAnswer::Refused(format!("at most {BROUGHT_MAX} members are introduced"));
+            return JoinAnswer::Refused(format!("an introduction must have at most {BROUGHT_MAX} members"));
         }
         let names = |member: &&Member| {
             trust::decode::<Statement>(&member.statement)
@@ -134,12 +135,13 @@ impl Reception {
         }
         if !self.roster.may_be_ours(named.node) {
             return JoinAnswer::Refused(
-                "this cluster took the place of yours: empty the node and let it join".into(),
+                "this cluster has replaced yours: empty the node's data directory and join again".into(),
             );
         }
         let roster = Arc::clone(&self.roster);
         let introduce = move || {
-            // One statement is verified for a stranger, however many it brings.
+            // Verify the sender's own record first, so that an untrusted caller can trigger only
+            // one verification.
             if named.verified(&roster.pinned()).is_err() {
                 return unsigned();
             }

@@ -1,4 +1,4 @@
-//! A join token as the node that got it reads it.
+//! Parses a join token on the joining node and uses it to authenticate the cluster.
 
 use crypto::sign::OperatorKey;
 use model::{Member, Standing};
@@ -7,8 +7,8 @@ use thiserror::Error;
 use trust::{Operators, OperatorsLink, OperatorsStatement, Pinned, Refused};
 use zeroize::Zeroizing;
 
-/// A join token's text: `sj.<id>.<secret>.<lineage>.<digest of the operators>`, and of one that
-/// admits, the private half of its grant's key after it.
+/// A parsed join token: `sj.<id>.<secret>.<lineage>.<digest of the operators>`. A token with an
+/// admission grant has the grant's private key appended.
 #[derive(Debug)]
 pub(crate) struct Ticket {
     pub(crate) id: TokenId,
@@ -17,12 +17,12 @@ pub(crate) struct Ticket {
     pub(crate) key: Option<OperatorKey>,
 }
 
-/// Why a server was not believed.
+/// Why a joining node did not trust a server.
 #[derive(Debug, Error)]
 pub(crate) enum Unbelieved {
-    #[error("it is not of the cluster that the token names: {0}")]
+    #[error("it does not belong to the cluster that the token names: {0}")]
     Foreign(&'static str),
-    #[error("it is not signed for: {0}")]
+    #[error("it lacks valid operator signatures: {0}")]
     Unsigned(#[from] Refused),
 }
 
@@ -46,15 +46,15 @@ impl Ticket {
         Some(Self { id: TokenId::parse(id)?, lineage: Lineage::parse(lineage)?, operators, key })
     }
 
-    /// What is shown to the cluster of a token's text.
+    /// Returns the token text to send to the cluster, without the admission grant's private key.
     pub(crate) fn shown(&self, text: &str) -> String {
         let most = if self.key.is_some() { 5 } else { usize::MAX };
         text.split('.').take(most).collect::<Vec<_>>().join(".")
     }
 
-    /// The operators that the token names, or those after them: pins begin with the token's, and move
-    /// along signed changes. Where the token names operators that came by a change, that change is
-    /// signed by all of them, so it says what else they stand by.
+    /// Determines the current operators, starting from those named in the token and following the
+    /// chain of signed operator changes. If the token's operators were installed by such a change,
+    /// they all signed it, so the earlier statements that it endorses are trusted too.
     pub(crate) fn pins(
         &self,
         operators: &Operators,
@@ -84,7 +84,7 @@ impl Ticket {
         Ok(pinned)
     }
 
-    /// Believes a server if the operators signed for the key that it proved.
+    /// Checks that the operators signed the key that the server proved in the TLS handshake.
     pub(crate) fn believe(
         pinned: &Pinned,
         member: &Member,
@@ -95,13 +95,13 @@ impl Ticket {
             return Err(Unbelieved::Foreign("it was removed"));
         }
         if statement.identity != proved {
-            return Err(Unbelieved::Foreign("its key is not the one that is signed for"));
+            return Err(Unbelieved::Foreign("its key is not the one that the operators signed"));
         }
         Ok(())
     }
 }
 
-/// What follows `sj.<id>.<secret>` in a join token.
+/// Returns the suffix that follows `sj.<id>.<secret>` in a join token.
 pub(crate) fn token_tail(pinned: &Pinned) -> String {
     format!(".{}.{}", pinned.lineage, hex::encode(pinned.operators.digest()))
 }

@@ -1,4 +1,5 @@
-//! Join tokens: with one a node may ask to join, and where operators signed a grant for it, it is admitted.
+//! Join tokens. A token lets a node request membership. If operators signed an admission grant for
+//! the token, the node needs no further approval.
 
 use std::sync::Arc;
 
@@ -18,12 +19,14 @@ use crate::unsigned::unsigned;
 
 const TTL_MAX: Span = Span::from_hours(24 * 7);
 
+/// Creates, lists and revokes join tokens.
 #[derive(Clone, Debug)]
 pub struct JoinTokens {
     handles: Handles,
     roster: Arc<Roster>,
 }
 
+/// The parameters of a new join token.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct NewJoinToken {
@@ -40,7 +43,7 @@ impl JoinTokens {
         Self { handles, roster }
     }
 
-    /// A token with which a node may ask to join: `sj.<id>.<secret>.<lineage>.<operators>`.
+    /// Creates a join token of the form `sj.<id>.<secret>.<lineage>.<operators>`.
     pub async fn create(
         &self,
         invocation: &mut Invocation,
@@ -53,7 +56,7 @@ impl JoinTokens {
             ));
         }
         if new.ttl == Span(0) || new.ttl > TTL_MAX {
-            return Err(Error::Invalid("`ttl` must be at most 168h, and not nothing".into()));
+            return Err(Error::Invalid("`ttl` must be at most 168h and greater than zero".into()));
         }
         let Minted { id, text, digest } =
             mint(self.handles.local.seams(), "sj", &token_tail(&self.roster.pinned()))?;
@@ -80,8 +83,9 @@ impl JoinTokens {
             .await
     }
 
-    /// Lets whoever holds the key of a join token admit with it: `signatures` are those of operators
-    /// over the grant's statement, 64 bytes each, one after another.
+    /// Attaches an admission grant to a join token, so that holders of the grant's key can join
+    /// without approval. `signatures` is the concatenation of the operators' 64-byte signatures
+    /// over `statement`.
     pub async fn grant(
         &self,
         invocation: &mut Invocation,
@@ -94,13 +98,13 @@ impl JoinTokens {
         let signatures = trust::attribute(&pinned.operators.keys, GRANT, &statement, signatures);
         let grant = AdmissionGrant { statement, signatures };
         if let Err(refused) = pinned.verify_grant(&grant) {
-            tracing::warn!(%token, %refused, "a grant is not signed as it must be");
+            tracing::warn!(%token, %refused, "rejected a grant that lacks valid operator signatures");
             return Err(unsigned(&refused));
         }
         self.handles.requests.commit(invocation, permit, GrantJoins { token, grant }).await
     }
 
-    /// From here on nobody asks with it, and nobody is admitted by its grant.
+    /// Revokes a join token, which also disables its admission grant.
     pub async fn revoke(
         &self,
         invocation: &mut Invocation,

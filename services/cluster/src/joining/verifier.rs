@@ -1,5 +1,5 @@
-//! Verifies signatures that anybody may bring, off the threads that answer heartbeats: for one caller
-//! at a time, and for each once a second.
+//! Verifies signatures from untrusted peers on a blocking thread, so that they cannot delay Raft
+//! heartbeats. Verifications run one at a time, and at most once a second per peer.
 
 use std::collections::HashMap;
 use std::sync::Mutex;
@@ -12,7 +12,8 @@ use crate::protocol::JoinAnswer;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// A member that introduces itself brings both in a row.
+/// The kind of data to verify. Each kind has its own rate limit, because an introduction sends both
+/// back to back.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
 pub(super) enum Brought {
     Operators,
@@ -21,7 +22,8 @@ pub(super) enum Brought {
 
 #[derive(Debug, Default)]
 pub(crate) struct Verifier {
-    /// When a key last brought something. Each new key costs its owner a handshake.
+    /// The time of each peer key's last request. Evading the limit with a new key costs a TLS
+    /// handshake.
     recent: Mutex<HashMap<(Vec<u8>, Brought), Instant>>,
     turn: tokio::sync::Mutex<()>,
 }

@@ -1,4 +1,4 @@
-//! Recovery kits that enough operators signed for.
+//! Verifies that recovery kits are signed by enough operators.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use trust::{KitStatement, Pinned, Refused};
 
-/// Records of kits, and those of them that these operators' word makes believed.
+/// Caches the result of verifying the recovery kits against the current operator keys.
 #[derive(Debug, Default)]
 pub(crate) struct BelievedKits {
     pinned: Option<Arc<Pinned>>,
@@ -19,7 +19,8 @@ pub(crate) struct BelievedKits {
 }
 
 impl BelievedKits {
-    /// Signatures are verified when the records change, or the operators.
+    /// Returns the verified recovery kits. Signatures are rechecked only when the kits or the
+    /// operators change.
     pub(crate) fn of(
         &mut self,
         pinned: &Arc<Pinned>,
@@ -33,37 +34,38 @@ impl BelievedKits {
     }
 }
 
-/// A kit in the status.
+/// A recovery kit as shown in the cluster status.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct KitSummary {
     pub id: KitId,
     pub name: String,
     pub threshold: u16,
     pub shares: u16,
-    /// The active epoch is wrapped to it: with this kit, everything can be recovered.
+    /// Whether the active KEK is wrapped to this kit, so that the kit can recover all keys.
     pub escrowed: bool,
 }
 
-/// The pinned kits that enough operators signed for, and that can be wrapped to. Others are nobody's:
-/// who writes the state can neither introduce a kit nor stop a ceremony with one.
+/// Returns the recovery kits that have enough operator signatures and a usable public key. Others
+/// are ignored, so an attacker who can write the state can neither add a kit nor block a KEK
+/// rotation with one.
 fn believed(pinned: &Pinned, kits: &[Kit]) -> BTreeMap<KitId, KitStatement> {
     kits.iter()
         .filter_map(|kit| match check_kit(pinned, kit) {
             Ok(statement) => Some((statement.id, statement)),
             Err(why) => {
-                tracing::debug!(%why, "a recovery kit is not believed");
+                tracing::debug!(%why, "ignoring an invalid recovery kit");
                 None
             }
         })
         .collect()
 }
 
-/// Whose statement it is, signed or not.
+/// Extracts a recovery kit's ID without verifying its signatures.
 pub(crate) fn kit_id(kit: &Kit) -> Option<KitId> {
     trust::decode::<KitStatement>(&kit.statement).ok().map(|statement| statement.id)
 }
 
-/// Why a kit is not wrapped to.
+/// Why the KEK cannot be wrapped to a recovery kit.
 #[derive(Debug, Error)]
 pub(crate) enum NoKit {
     #[error(transparent)]
@@ -78,7 +80,7 @@ pub(crate) fn check_kit(pinned: &Pinned, kit: &Kit) -> Result<KitStatement, NoKi
     Ok(statement)
 }
 
-/// For the status: all that are believed, and whether the active epoch is wrapped to each.
+/// Summarizes the verified recovery kits, including whether the active KEK is wrapped to each.
 pub(crate) fn kit_summaries(
     pinned: &Pinned,
     kits: &[Kit],

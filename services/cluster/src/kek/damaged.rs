@@ -1,4 +1,4 @@
-//! Versions whose blob does not open: an alarm, and nothing for a re-wrap to stop at.
+//! Tracks key versions that fail to unwrap. They raise an alarm and are skipped when rewrapping.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -7,7 +7,8 @@ use model_types::{KeyId, Version};
 
 use crate::lock::lock;
 
-/// Found again after a restart. Clones remember the same.
+/// The key versions that failed to unwrap. The set is not persisted and is rediscovered after a
+/// restart. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Damaged(Arc<Mutex<BTreeSet<(KeyId, Version)>>>);
 
@@ -16,7 +17,7 @@ impl Damaged {
         tracing::error!(
             %key,
             version = version.0,
-            "a version does not open: it stays under the outgoing epoch"
+            "a key version cannot be unwrapped: it stays under the outgoing epoch"
         );
         lock(&self.0).insert((key, version));
     }

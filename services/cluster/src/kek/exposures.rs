@@ -1,4 +1,4 @@
-//! After the loss of a slot: a version that it can not open for every key that it could.
+//! Rotates every key that a lost HSM could decrypt.
 
 use model::{RotateExposed, view};
 use model_types::NodeId;
@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use super::renewal::{Renewal, next_keys};
 
-/// Rotates the next keys whose primary version a lost slot could open. Those of the cluster itself
-/// stay on the list.
+/// Rotates the next batch of keys whose primary version is exposed by `node`'s lost HSM. System
+/// keys are skipped and stay listed as exposed.
 pub(crate) async fn rotate(renewal: &Renewal, node: NodeId, until: Instant) -> Result<(), Error> {
     let rate = renewal.pace.rate()?;
     let (exposure, keys, epoch) = renewal.handles.local.read(|view| {

@@ -1,4 +1,4 @@
-//! What is known of the ceremonies at one moment, and what follows from it.
+//! The input to the KEK and membership reconciler, and the predicates derived from it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use trust::{KitStatement, Statement};
 
 use crate::lag::is_caught_up;
 
-/// What is known at one moment.
+/// A point-in-time view of the replicated state, this node's HSM slot and Raft.
 #[derive(Clone, Debug)]
 pub(crate) struct Facts {
     pub(crate) me: NodeId,
@@ -19,46 +19,47 @@ pub(crate) struct Facts {
     pub(crate) slot_healthy: bool,
     pub(crate) cluster: Cluster,
     pub(crate) epochs: Vec<KekEpoch>,
-    /// Of the epochs that drain.
+    /// The number of key versions still wrapped under each outgoing KEK epoch.
     pub(crate) under: BTreeMap<Epoch, Under>,
     pub(crate) members: Vec<Member>,
-    /// What operators signed about members, the removed ones too. Others are nobody.
+    /// The verified, operator-signed statements of all members, including removed ones. A member
+    /// without one is not trusted.
     pub(crate) statements: BTreeMap<NodeId, Statement>,
-    /// The KEKs in this node's slot.
+    /// The KEKs in this node's HSM slot.
     pub(crate) held: BTreeSet<KekId>,
-    /// This node is somewhere else than the state says.
+    /// Whether this node's addresses or zone differ from its member record.
     pub(crate) moved: bool,
     pub(crate) raft: Raft,
-    /// The recovery kits that are pinned, and those of them that are believed.
+    /// All registered recovery kits, including those whose signatures do not verify.
     pub(crate) kits: BTreeSet<KitId>,
     pub(crate) believed_kits: BTreeMap<KitId, KitStatement>,
-    /// The kits that the latest epoch is wrapped to.
+    /// The recovery kits that the latest KEK is wrapped to.
     pub(crate) escrowed: BTreeSet<KitId>,
-    /// The newest format that each member reads, as far as they were heard.
+    /// The newest state format that each member supports, for the members that responded.
     pub(crate) formats: BTreeMap<NodeId, u16>,
-    /// The cluster that this one takes the place of, if it does.
+    /// Set if this cluster was restored or recovered from an earlier cluster.
     pub(crate) succession: Option<Succession>,
     pub(crate) policy: KekPolicy,
-    /// Those under the active epoch.
+    /// The number of wrap operations performed with the active KEK.
     pub(crate) wraps: Wraps,
-    /// The log's time.
+    /// The current time according to the Raft log.
     pub(crate) now: Time,
-    /// Slots that are in other hands.
+    /// The HSMs that were reported lost.
     pub(crate) exposures: Vec<Exposure>,
 }
 
-/// Why a KEK is replaced though nobody asked for it.
+/// Why an automatic KEK rotation is due.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Due {
     Age,
     Wraps,
 }
 
-/// Versions under an epoch.
+/// The number of key versions wrapped under one KEK epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Under {
     pub(crate) all: u64,
-    /// Those that are known not to open: they can not be moved.
+    /// The number of versions that fail to unwrap, and so cannot be rewrapped.
     pub(crate) damaged: u64,
 }
 
@@ -72,7 +73,7 @@ pub(crate) struct Raft {
 }
 
 impl Facts {
-    /// Members that take part, and for whom operators signed.
+    /// Returns the current members that have valid operator signatures.
     pub(crate) fn believed(&self) -> impl Iterator<Item = &Member> {
         self.members
             .iter()
@@ -80,7 +81,7 @@ impl Facts {
             .filter(|member| self.statements.contains_key(&member.node))
     }
 
-    /// Those that a new epoch is wrapped to.
+    /// Returns the members, and their enrolment keys, that a new KEK must be wrapped to.
     pub(crate) fn recipients(&self) -> Vec<(NodeId, Vec<u8>)> {
         self.believed()
             .filter_map(|member| self.statements.get(&member.node))
@@ -88,17 +89,18 @@ impl Facts {
             .collect()
     }
 
-    /// A newer format than the one in force that every member reads, learners too.
+    /// Returns a newer state format if every member, including learners, supports it.
     pub(crate) fn next_format(&self) -> Option<u16> {
         let most = |member: &Member| self.formats.get(&member.node).copied().unwrap_or(0);
         let most = self.believed().map(most).min()?;
         (most > self.cluster.format).then_some(most)
     }
 
-    /// A member or a kit without a share of the latest epoch, or one that is gone with one.
+    /// Returns whether a new KEK is needed: members or recovery kits have changed, or the latest
+    /// KEK is exposed or due for rotation.
     pub(crate) fn needs_epoch(&self) -> bool {
         let Some(latest) = self.epoch(self.cluster.latest_epoch) else { return false };
-        // The slots of the cluster before held those up to here.
+        // After a restore or recovery, replace any KEK that the previous cluster's HSMs also held.
         let succession = self.succession.as_ref();
         let known = succession.is_some_and(|before| latest.epoch <= before.latest_epoch);
         let left_out = self.believed().any(|member| !latest.shares.contains_key(&member.node));
@@ -107,15 +109,17 @@ impl Facts {
         });
         let unescrowed = self.believed_kits.keys().any(|kit| !self.escrowed.contains(kit));
         let dropped = self.escrowed.iter().any(|kit| !self.kits.contains(kit));
-        // Whoever holds a slot that was lost can open this one.
+        // A KEK that was in a lost HSM is compromised.
         let exposed = self.exposures.iter().any(|lost| lost.epochs.contains(&latest.epoch));
         let due = self.rotation_due().is_some();
         known || left_out || gone || unescrowed || dropped || exposed || due
     }
 
-    /// Why the active epoch has to be replaced by another, if it is old or used up. Nothing of the one
-    /// before may be left to move, and as much must have been wrapped since as was moved: a cap below
-    /// the number of blobs would never come to rest.
+    /// Returns a reason to rotate if the active KEK has reached its age or wrap limit and the
+    /// previous rotation has finished.
+    ///
+    /// The wrap limit is raised to at least twice the number of rewrapped keys. Otherwise a limit
+    /// below the number of stored keys would cause endless rotation.
     pub(crate) fn rotation_due(&self) -> Option<Due> {
         let active = self.epoch(self.cluster.active_epoch)?;
         let counted = self.cluster.format >= KEK_POLICY_FORMAT;
@@ -136,14 +140,16 @@ impl Facts {
         (all >= wraps_max.max(moved.saturating_mul(2))).then_some(Due::Wraps)
     }
 
-    /// Keys of the cluster before still have to be rotated, and the KEK for it is in this slot.
+    /// Returns whether keys inherited through a restore or recovery still need rotating, and this
+    /// node's HSM has the new KEK to do it.
     pub(crate) fn rotates(&self) -> bool {
         let unfinished = self.succession.as_ref().filter(|s| s.rotation.finished_at.is_none());
         unfinished.is_some_and(|before| self.cluster.active_epoch > before.latest_epoch)
             && self.holds_active()
     }
 
-    /// A learner that has the log, and in its slot whatever a leader needs.
+    /// Returns whether a learner can be promoted: it has caught up and has imported every KEK that
+    /// a leader needs.
     pub(crate) fn may_vote(&self, node: NodeId) -> bool {
         let matched = self.raft.matched.get(&node);
         self.raft.learners.contains(&node)
@@ -152,7 +158,8 @@ impl Facts {
             && self.needed().all(|epoch| epoch.acknowledged.contains(&node))
     }
 
-    /// The epochs that a leader must hold: the active one, and those that blobs are still under.
+    /// Returns the KEK epochs that a leader must hold: the active one, and older ones that still
+    /// wrap keys.
     pub(crate) fn needed(&self) -> impl Iterator<Item = &KekEpoch> {
         self.epochs.iter().filter(|epoch| {
             let under = self.under(epoch.epoch);
@@ -161,7 +168,7 @@ impl Facts {
         })
     }
 
-    /// This node's slot has what a leader needs.
+    /// Returns whether this node's HSM slot has every KEK that a leader needs.
     pub(crate) fn able(&self) -> bool {
         self.needed().all(|epoch| self.held.contains(&epoch.kek))
     }
@@ -170,7 +177,7 @@ impl Facts {
         self.epoch(self.cluster.active_epoch).is_some_and(|epoch| self.held.contains(&epoch.kek))
     }
 
-    /// The slot holds this epoch and the active one: what a re-wrap needs.
+    /// Returns whether the HSM slot holds both this KEK and the active one, as rewrapping requires.
     pub(crate) fn opens(&self, epoch: &KekEpoch) -> bool {
         self.held.contains(&epoch.kek) && self.holds_active()
     }

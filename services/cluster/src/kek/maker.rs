@@ -1,4 +1,4 @@
-//! Makes an epoch: a fresh KEK, wrapped to everybody who is to have it.
+//! Generates a new KEK epoch, wrapped to every member and recovery kit.
 
 use std::collections::BTreeMap;
 
@@ -25,9 +25,8 @@ impl Maker {
         Self { handles, unwrapper }
     }
 
-    /// Makes a KEK, wraps it to every member and every recovery kit that is believed, and answers what
-    /// proposes all shares in one change. This slot takes its own share in like everybody else, when
-    /// it is committed.
+    /// Generates a KEK and wraps it to every verified member and recovery kit, ready to be proposed
+    /// as one change. Like every other node, this one imports its copy only after the commit.
     pub(crate) async fn make(&self, facts: &Facts) -> Result<(NewEpoch, Escrow), Error> {
         let (nodes, mut keys): (Vec<NodeId>, Vec<Vec<u8>>) = facts.recipients().into_iter().unzip();
         keys.extend(facts.believed_kits.values().map(|kit| kit.public.clone()));
@@ -35,7 +34,7 @@ impl Maker {
         let made =
             self.unwrapper.slot().make_epoch(hsm::KekId(kek.0), keys).await.map_err(unserved)?;
         if made.shares.len() != expected {
-            return Err(Error::Internal("the slot made another number of shares".into()));
+            return Err(Error::Internal("the HSM returned the wrong number of wrapped KEKs".into()));
         }
         let mut shares = made.shares.into_iter();
         let epoch = NewEpoch {

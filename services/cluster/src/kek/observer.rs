@@ -1,4 +1,4 @@
-//! Gathers the facts of the ceremonies: from the state, the slot and the raft membership.
+//! Collects the reconciler's input from the replicated state, the HSM slot and the Raft membership.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -22,7 +22,7 @@ use crate::handles::Handles;
 use crate::lock::lock;
 use crate::roster::Roster;
 
-/// Clones remember the same.
+/// Collects the input to the KEK reconciler. Clones share its caches.
 #[derive(Clone, Debug)]
 pub(crate) struct Observer(Arc<Inner>);
 
@@ -33,13 +33,13 @@ struct Inner {
     roster: Arc<Roster>,
     formats: Formats,
     damaged: Damaged,
-    /// What the slot said about each KEK.
+    /// Caches whether the HSM slot holds each KEK.
     held: Mutex<BTreeMap<KekId, bool>>,
     canary: Mutex<Option<KekId>>,
     kits: Mutex<BelievedKits>,
 }
 
-/// What the state says, as of one view.
+/// The records that the reconciler needs, from one consistent read of the replicated state.
 struct Found {
     cluster: Cluster,
     epochs: Vec<KekEpoch>,
@@ -52,7 +52,7 @@ struct Found {
     wraps: Wraps,
     now: Time,
     exposures: Vec<Exposure>,
-    /// Versions that lost slots and the log open still.
+    /// The number of key versions still exposed by lost HSMs.
     exposed: u64,
 }
 
@@ -68,7 +68,7 @@ impl Observer {
         Self(Arc::new(Inner { handles, unwrapper, roster, formats, damaged, held, canary, kits }))
     }
 
-    /// `None` while there is no cluster in the state.
+    /// Collects the reconciler's input. Returns `None` until the cluster is initialized.
     pub(crate) async fn gather(&self) -> Result<Option<Facts>, Error> {
         let Some(found) = self.0.find()? else { return Ok(None) };
         let Inner { handles, unwrapper, roster, .. } = &*self.0;
@@ -119,12 +119,13 @@ impl Observer {
         Ok(Some(facts))
     }
 
-    /// What the slot took in, or destroyed, is not asked for again.
+    /// Updates the cache after a KEK was imported or destroyed, to avoid querying the HSM again.
     pub(crate) fn note(&self, kek: KekId, held: bool) {
         lock(&self.0.held).insert(kek, held);
     }
 
-    /// What the leader did arrives here a moment later.
+    /// Waits up to one second for `done` to hold, since the leader's changes reach this node with a
+    /// delay.
     pub(crate) async fn settled(&self, done: impl Fn(&Facts) -> bool) -> Result<(), Error> {
         let until = Instant::now() + Duration::from_secs(1);
         while Instant::now() < until {
@@ -133,12 +134,12 @@ impl Observer {
             }
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        Err(Error::WrongState("the log does not show it yet".into()))
+        Err(Error::WrongState("the change has not been applied on this node yet".into()))
     }
 }
 
 impl Inner {
-    /// What the state says, `None` while there is no cluster in it.
+    /// Reads the replicated state. Returns `None` until the cluster is initialized.
     fn find(&self) -> Result<Option<Found>, Error> {
         let damaged = self.damaged.all();
         self.handles.local.read(|view| {
@@ -170,7 +171,7 @@ impl Inner {
         })
     }
 
-    /// Which KEKs the slot holds. It is asked once; a slot that was sick is asked again.
+    /// Returns the KEKs in the HSM slot. Results are cached until the slot becomes unhealthy.
     async fn held(&self, epochs: &[KekEpoch], healthy: bool) -> BTreeSet<KekId> {
         if !healthy {
             lock(&self.held).clear();
@@ -180,14 +181,15 @@ impl Inner {
             if !known && healthy {
                 match self.unwrapper.slot().holds(hsm::KekId(epoch.kek.0)).await {
                     Ok(held) => drop(lock(&self.held).insert(epoch.kek, held)),
-                    Err(error) => tracing::debug!(%error, "the slot does not say what it holds"),
+                    Err(error) => tracing::debug!(%error, "cannot check whether the HSM slot holds a KEK"),
                 }
             }
         }
         lock(&self.held).iter().filter(|(_, held)| **held).map(|(kek, _)| *kek).collect()
     }
 
-    /// Tells the health check what to open, and the rest of the node what this slot is good for.
+    /// Publishes whether the HSM slot has the required KEKs, and points the HSM health check at the
+    /// active KEK.
     fn keep_watch(&self, facts: &Facts) {
         self.unwrapper.tell(facts.holds_active(), facts.able());
         if let Some(active) = facts.epoch(facts.cluster.active_epoch)
@@ -203,7 +205,7 @@ impl Inner {
     }
 }
 
-/// Whether the state has this node at another place than where it is.
+/// Returns whether `member` is this node's record and has outdated addresses or an outdated zone.
 fn is_elsewhere(node: &NodeInfo, member: &Member) -> bool {
     member.node == node.id
         && member.standing != Standing::Removed

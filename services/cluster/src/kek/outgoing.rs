@@ -1,4 +1,4 @@
-//! How far the outgoing epochs of the KEK are, and what still needs them.
+//! Reports the progress of retiring old KEK epochs, and what still depends on them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,26 +12,28 @@ use crate::metrics::{
     KEK_WRAPS,
 };
 
-/// An epoch that is on its way out, or one that is out and is needed nonetheless.
+/// An old KEK epoch that is being retired, or is retired but still needed.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Outgoing {
     pub epoch: Epoch,
     pub state: EpochState,
-    /// Versions that are under it still.
+    /// The number of key versions still wrapped under this KEK.
     pub versions: u64,
-    /// Of these, those that were found not to open: nothing can move them but their destruction.
+    /// How many of the remaining versions fail to unwrap. They stay under this KEK until they are
+    /// destroyed.
     pub damaged: u64,
-    /// Slots that took it in, and those of them that have not destroyed it.
+    /// The number of members that imported this KEK. `held_by` lists those that have not destroyed
+    /// it yet.
     pub slots: u32,
     pub held_by: Vec<NodeId>,
-    /// Nodes whose log or snapshots hold blobs under it, as far as they were heard; restoring from
-    /// there needs it.
+    /// The responding nodes whose Raft log or snapshots contain keys wrapped under this KEK.
+    /// Restoring from that data needs the KEK.
     pub kept_by: Vec<NodeId>,
-    /// The last backup holds blobs under it.
+    /// Whether the last backup contains keys wrapped under this KEK.
     pub in_backup: bool,
 }
 
-/// What the state says of the epochs that go.
+/// A draining or retired KEK epoch, as recorded in the replicated state.
 #[derive(Clone, Debug)]
 pub(crate) struct Departing {
     epoch: KekEpoch,
@@ -39,7 +41,7 @@ pub(crate) struct Departing {
     retired_at: Option<Revision>,
 }
 
-/// How many versions are under an epoch, and how many of them are among the damaged.
+/// Counts the key versions wrapped under a KEK epoch, and how many of them are damaged.
 pub(crate) fn under(
     records: &impl Records,
     epoch: Epoch,
@@ -54,7 +56,7 @@ pub(crate) fn under(
     Ok(Under { all: view::count_under(records, epoch)?, damaged: stuck })
 }
 
-/// Those that are not abandoned, and that something may still need.
+/// Returns the draining and retired KEK epochs.
 pub(crate) fn departing(
     records: &impl Records,
     epochs: &[KekEpoch],
@@ -72,21 +74,23 @@ pub(crate) fn departing(
     Ok(found)
 }
 
-/// What needs each of them, as far as it is known; those that nothing needs are left out.
+/// Determines what still depends on each old KEK epoch, and omits the epochs that nothing depends
+/// on.
 pub(crate) fn outgoing(
     departing: Vec<Departing>,
     members: &[Member],
     keeps: &BTreeMap<NodeId, u64>,
     last_backup: Option<u64>,
 ) -> Vec<Outgoing> {
-    // The slot of a node that was removed is not asked any more.
+    // Ignore removed nodes, which can no longer be asked to destroy a KEK.
     let is_member = |node: &NodeId| {
         members.iter().any(|member| member.node == *node && member.standing != Standing::Removed)
     };
     let outgoing = departing.into_iter().map(|Departing { epoch, under, retired_at }| {
         let holds = |index: u64| match (epoch.state, retired_at) {
             (EpochState::Retired, Some(Revision(retired_at))) => index < retired_at,
-            // Of one that retired before this was written down nobody knows.
+            // Older releases did not record when an epoch was retired, so its dependents are
+            // unknown.
             (EpochState::Retired, None) => false,
             _ => true,
         };
@@ -110,7 +114,7 @@ pub(crate) fn outgoing(
     outgoing.filter(needed).collect()
 }
 
-/// What a dashboard shows of the KEK.
+/// Updates the KEK metrics.
 pub(crate) fn publish(facts: &Facts, exposed: u64) {
     KEK_EPOCH.set(facts.cluster.active_epoch.0);
     KEK_WRAPS.set(facts.wraps.all);
@@ -166,7 +170,7 @@ mod tests {
         assert!(seen.in_backup);
         assert!(!shown(&retired, &members, 100).expect("a slot holds it").in_backup);
 
-        // The third left: its slot is not waited for. The first purges its log.
+        // Once node 3 is removed and node 1 has purged its log, nothing depends on the old KEK.
         members[2].standing = Standing::Removed;
         let purged = BTreeMap::from([(NodeId(1), 100)]);
         assert_eq!(outgoing(vec![retired], &members, &purged, None), []);

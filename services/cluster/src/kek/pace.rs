@@ -1,5 +1,5 @@
-//! How fast blobs may be wrapped: re-wraps and rotations share one limit, which is in the cluster's
-//! settings.
+//! The rate limit on background key wrapping. Rewraps and bulk rotations share one limit from the
+//! cluster settings.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -11,16 +11,17 @@ use tokio::time::Instant;
 use crate::handles::Handles;
 use crate::lock::lock;
 
-/// Blobs moved by one command. Applying it keeps others waiting for some milliseconds.
+/// The maximum number of keys rewrapped in one log entry. Applying it blocks other entries for a
+/// few milliseconds.
 const BATCH_MAX: usize = 256;
-/// With a limit, a tenth of a second's worth is moved at once, so that it comes evenly.
+/// Splits each second's allowance into this many batches, to spread the load evenly.
 const BATCHES_PER_SECOND: usize = 10;
 
-/// Clones share the limit.
+/// Limits the rate of background key wrapping. Clones share the limit.
 #[derive(Clone, Debug)]
 pub(crate) struct Pace {
     handles: Handles,
-    /// When the next blobs may be wrapped.
+    /// The earliest time at which the next batch may start.
     next: Arc<Mutex<Option<Instant>>>,
 }
 
@@ -29,12 +30,12 @@ impl Pace {
         Self { handles, next: Arc::default() }
     }
 
-    /// Blobs a second; 0 where there is no limit.
+    /// Returns the limit in keys per second, or 0 if there is none.
     pub(crate) fn rate(&self) -> Result<u32, Error> {
         Ok(self.handles.local.read(|view| view::kek_policy(view))?.rewrap_rate)
     }
 
-    /// Waits until so many blobs may be wrapped, and takes their share of the time.
+    /// Waits until the rate limit allows another batch, and charges `blobs` keys against it.
     pub(crate) async fn take(&self, rate: u32, blobs: usize) {
         if rate == 0 {
             return;
@@ -51,7 +52,7 @@ impl Pace {
     }
 }
 
-/// Blobs that are wrapped in one go.
+/// Returns the number of keys to wrap per batch at the given rate.
 pub(crate) fn batch(rate: u32) -> usize {
     match rate {
         0 => BATCH_MAX,

@@ -1,5 +1,5 @@
-//! The one loop that carries the ceremonies on, on every node: it does the first of the next steps that did
-//! not just fail.
+//! The loop that drives KEK and membership changes on every node. Each pass executes the most
+//! urgent step that is not backing off after a failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -24,7 +24,7 @@ use crate::leadership::Leadership;
 use crate::reporter::{Report, Reporter};
 use crate::wake::Wake;
 
-/// How often the state is looked at when nothing wakes the loop.
+/// How often the reconciler checks the state if nothing wakes it sooner.
 const LOOK: Duration = Duration::from_millis(200);
 const LIMIT: Duration = Duration::from_secs(10);
 const RETRY_MIN: Duration = Duration::from_millis(250);
@@ -76,11 +76,11 @@ impl Reconciler {
                 }
                 Ok(None) => false,
                 Err(error) => {
-                    tracing::warn!(%error, "the ceremonies can not see the state");
+                    tracing::warn!(%error, "the KEK reconciler cannot read the state");
                     false
                 }
             };
-            // After a step the state is another one: look again at once.
+            // A successful step changes the state, so re-evaluate immediately.
             if worked {
                 continue;
             }
@@ -92,7 +92,7 @@ impl Reconciler {
         }
     }
 
-    /// Does the first step that can be done; whether one was.
+    /// Tries the pending steps in order until one succeeds. Returns whether any did.
     async fn pass(&self, facts: &Facts, failures: &mut Failures) -> bool {
         for step in next_steps(facts) {
             if failures.bars(step) {
@@ -104,7 +104,7 @@ impl Reconciler {
                     return true;
                 }
                 Err(error) => {
-                    tracing::warn!(?step, %error, "a step failed; it is tried again");
+                    tracing::warn!(?step, %error, "a step failed and will be retried");
                     failures.note(step);
                 }
             }
@@ -112,8 +112,8 @@ impl Reconciler {
         false
     }
 
-    /// Closes what is open to those who are members no more, on every node: what they ask is refused
-    /// already.
+    /// Closes this node's connections to newly removed members. Their requests are already being
+    /// rejected.
     fn forget_departed(&self, facts: &Facts, known: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
         let removed: BTreeSet<NodeId> = facts
             .members
@@ -149,32 +149,32 @@ impl Reconciler {
             }
             Step::SwitchFormat(to) => {
                 self.handles.system.commit(SwitchFormat { to }, until).await?;
-                tracing::info!(format = to, "the state is of a newer format");
+                tracing::info!(format = to, "switched to a newer state format");
                 Ok(())
             }
             Step::AddLearner(node) => {
                 let added = replica.add_learner(node, until).await;
                 if added.is_ok() {
-                    tracing::info!(node = node.0, "the log is sent to a new member from now on");
+                    tracing::info!(node = node.0, "added a new member as a learner");
                 }
                 changed(added)
             }
             Step::MakeEpoch => {
                 let made = self.maker.propose(facts, until).await?;
                 if let Some(due) = facts.rotation_due() {
-                    tracing::info!(epoch = made.epoch.0, ?due, "the KEK is replaced as it is due");
+                    tracing::info!(epoch = made.epoch.0, ?due, "started an automatic KEK rotation");
                 }
                 Ok(())
             }
             Step::Promote(node) => {
                 let promoted = replica.promote(node, until).await;
-                tracing::info!(node = node.0, "a member votes");
+                tracing::info!(node = node.0, "promoting a learner to voter");
                 changed(promoted)
             }
             Step::Rewrap(number) => self.rewrapper.turn(epoch(number)?, until).await,
             Step::Retire(number) => {
                 self.handles.system.commit(RetireEpoch { epoch: number }, until).await?;
-                tracing::info!(epoch = number.0, "nothing is wrapped under it any more");
+                tracing::info!(epoch = number.0, "retired a KEK epoch that no longer wraps any key");
                 Ok(())
             }
             Step::RotateSucceeded => succession::rotate(&self.renewal, until).await,
@@ -200,7 +200,8 @@ impl Reconciler {
         self.acknowledge(epoch.epoch).await
     }
 
-    /// Acknowledges the epoch and waits until that is applied here, so that the next pass does not repeat it.
+    /// Reports that this node imported the KEK, and waits until the report is applied locally so
+    /// that the next pass does not repeat it.
     async fn acknowledge(&self, epoch: Epoch) -> Result<(), Error> {
         self.reporter.tell(Report::Acknowledged(epoch)).await?;
         let me = self.handles.local.node_id();

@@ -1,8 +1,8 @@
-//! Next versions for many keys: what follows a succession, and the loss of a slot.
+//! Bulk key rotation after a restore, a recovery or the loss of an HSM.
 //!
-//! Keys are taken in the order of their ids, some at a time, no faster than blobs may be wrapped. Keys
-//! of the cluster itself are left as they are: what they signed would be void. So are those whose
-//! callers a new version would break: see [`Key::is_left_to_owner`].
+//! Keys are processed in rate-limited batches, in ID order. System keys are skipped, because
+//! rotation would invalidate what they signed. So are keys whose callers a new version would break:
+//! see [`Key::is_left_to_owner`].
 
 use model::{KekEpoch, Key, NextVersion, Records, Reject, view};
 use model_types::{Family, KeyId, Namespace};
@@ -22,13 +22,14 @@ pub(crate) struct Renewal {
     pub(crate) pace: Pace,
 }
 
-/// Keys looked at by one command: as many as a limit lets through in a moment, so that the other steps
-/// of the ceremonies do not wait, and the command is not late when they are wrapped.
+/// Returns the number of keys per batch. It is small enough that waiting for the rate limit neither
+/// delays other reconciler steps nor misses the commit deadline.
 fn at_once(rate: u32) -> usize {
     batch(rate).min(BATCH)
 }
 
-/// The keys of the next command. It ends with the first of RSA, which takes seconds to make.
+/// Returns the next batch of keys. A batch ends at its first RSA key, which takes seconds to
+/// generate.
 pub(crate) fn next_keys(
     records: &impl Records,
     after: Option<KeyId>,
@@ -46,7 +47,7 @@ impl Renewal {
         Self { handles, unwrapper, pace }
     }
 
-    /// Wraps the next version of each of these keys that is rotated.
+    /// Generates and wraps a new version for each key that is eligible for automatic rotation.
     pub(crate) async fn next_versions(
         &self,
         keys: Vec<Key>,
@@ -68,8 +69,8 @@ impl Renewal {
         Ok(items)
     }
 
-    /// Whether they were taken. Where a newer epoch was activated they are not, and made anew at the
-    /// next look.
+    /// Commits the new key versions. Returns `false` if the KEK was rotated in the meantime, in
+    /// which case the next pass regenerates them.
     pub(crate) async fn give_next_versions<C: SystemChange>(
         &self,
         change: C,

@@ -1,7 +1,8 @@
-//! Moving blobs to the active epoch of the KEK.
+//! Rewraps key versions under the active KEK.
 //!
-//! A turn is short, so that the other steps of the ceremony do not wait for it, and goes on from
-//! where the state stands. In it the slot works on the next batch while the ones before are committed.
+//! The work runs in short time slices, so that other reconciler steps are not delayed, and resumes
+//! from the replicated state. The HSM processes the next batch while earlier batches are being
+//! committed.
 
 use std::time::Duration;
 
@@ -18,11 +19,11 @@ use crate::handles::Handles;
 use crate::metrics::KEK_REWRAPPED;
 
 const TURN: Duration = Duration::from_millis(250);
-/// Calls to the slot at one time, and blobs to a call: enough to keep it busy, few enough that who
-/// wants to use a key waits for a fraction of a millisecond.
+/// The number of concurrent HSM calls, each with `CHUNK` keys. This keeps the HSM busy but delays
+/// client requests by less than a millisecond.
 const LANES: usize = 4;
 const CHUNK: usize = 4;
-/// Batches that are being committed while the next is prepared.
+/// How many batches may be committing while the next is prepared.
 const COMMITS: usize = 2;
 
 #[derive(Clone, Debug)]
@@ -33,10 +34,10 @@ pub(crate) struct Rewrapper {
     damaged: Damaged,
 }
 
-/// What is moved, and where it is bound to.
+/// A wrapped key version and the metadata that its AAD binds it to.
 type Found = (Bound, Wrapped);
 
-/// The active epoch, what was found, and the last version that was looked at.
+/// The active KEK epoch, the key versions to rewrap, and the cursor for the next batch.
 type Page = (KekEpoch, Vec<Found>, Option<(KeyId, Version)>);
 
 impl Rewrapper {
@@ -49,8 +50,9 @@ impl Rewrapper {
         Self { handles, unwrapper, pace, damaged }
     }
 
-    /// Moves versions to the active epoch for one turn. Compare and set: what a caller changed
-    /// meanwhile is left alone, and found again if it needs to be.
+    /// Rewraps key versions under the active KEK for one time slice. The commit is a
+    /// compare-and-set: a version changed concurrently is skipped, and picked up later if
+    /// necessary.
     pub(crate) async fn turn(&self, from: &KekEpoch, until: Instant) -> Result<(), Error> {
         let (ends, mut after) = (Instant::now() + TURN, None);
         let mut committing = JoinSet::new();
@@ -75,7 +77,8 @@ impl Rewrapper {
         Ok(())
     }
 
-    /// The next versions under an epoch, those aside that are known not to open.
+    /// Returns the next batch of key versions wrapped under `from`, skipping those known to be
+    /// damaged.
     fn under(
         &self,
         from: &KekEpoch,
@@ -107,7 +110,8 @@ impl Rewrapper {
         })
     }
 
-    /// Has the slot move blobs, several at a time. Those that do not open stay where they are.
+    /// Rewraps a batch with concurrent HSM calls. Versions that fail to unwrap are recorded as
+    /// damaged and left unchanged.
     async fn move_over(
         &self,
         from: &KekEpoch,
@@ -151,7 +155,7 @@ impl Rewrapper {
                 KEK_REWRAPPED.add(moved.into());
                 Ok(())
             }
-            // A newer epoch was activated: they are moved to that one at the next look.
+            // A newer KEK became active. The next pass rewraps these versions under that one.
             Err(Reject::StaleEpoch { .. }) => Ok(()),
             Err(reject) => Err(reject.into()),
         }

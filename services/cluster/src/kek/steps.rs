@@ -1,9 +1,8 @@
-//! What a node is to do next in the ceremonies, decided from facts alone.
+//! The pure function that decides a node's next KEK and membership steps.
 //!
-//! There is one ceremony for everything: a new epoch of the KEK. Initialising, joining, removing and
-//! rotating all end in "wrap a fresh KEK to every member that is believed, have the slots take it in,
-//! move the blobs over, let the old one go". The steps are in the order of their urgency; a step that
-//! failed is tried again later, and those after it are not kept waiting.
+//! Bootstrap, joins, removals and rotation all use one procedure: wrap a new KEK to every verified
+//! member, import it into their HSMs, rewrap all keys, and destroy the old KEK. Steps are ordered
+//! by urgency. A failed step is retried later and does not block the others.
 
 #[cfg(test)]
 mod tests;
@@ -15,14 +14,14 @@ use super::facts::Facts;
 
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Step {
-    // Every node.
+    // Steps that every node performs.
     Move,
-    /// Take this node's share of the epoch into the slot, and say so.
+    /// Import this node's copy of the KEK into its HSM slot, and report that to the leader.
     Accept(Epoch),
     Acknowledge(Epoch),
-    /// Destroy the epoch's KEK in the slot, and say so.
+    /// Destroy the KEK in this node's HSM slot, and report that to the leader.
     Destroy(Epoch),
-    // The leader.
+    // Steps that only the leader performs.
     HandOver,
     Dismiss(NodeId),
     SwitchFormat(u16),
@@ -31,13 +30,13 @@ pub(crate) enum Step {
     Promote(NodeId),
     Rewrap(Epoch),
     Retire(Epoch),
-    /// Give the keys of the cluster that was succeeded versions of this one.
+    /// Rotate the keys inherited from the previous cluster after a restore or recovery.
     RotateSucceeded,
-    /// Give the keys that the lost slot of a node could open new versions.
+    /// Rotate the keys exposed by the loss of the given node's HSM.
     RotateExposed(NodeId),
 }
 
-/// What is to be done, the most urgent first.
+/// Returns the pending steps, most urgent first.
 pub(crate) fn next_steps(facts: &Facts) -> Vec<Step> {
     let mut steps = own_steps(facts);
     if facts.leads {
@@ -56,7 +55,7 @@ fn own_steps(facts: &Facts) -> Vec<Step> {
         let acknowledged = epoch.acknowledged.contains(&facts.me);
         match epoch.state {
             EpochState::Distributing | EpochState::Active | EpochState::Draining => {
-                // A KEK is taken only from those that the operators signed for.
+                // Import a KEK only if the member that generated it has valid operator signatures.
                 let offered = epoch.shares.contains_key(&facts.me)
                     && facts.statements.contains_key(&epoch.made_by);
                 if offered && !held {

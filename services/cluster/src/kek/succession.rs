@@ -1,8 +1,8 @@
-//! After a restore or a recovery: a version of every key under a KEK that the slots of the old
-//! cluster never held.
+//! Rotates all keys after a restore or recovery, so that each has a version under a KEK that the
+//! old cluster's HSMs never held.
 //!
-//! The plan itself is made offline, where no cluster runs. What is left to do stands in the state, so
-//! whoever leads goes on with it.
+//! The restore itself runs offline and records the pending rotation in the replicated state, so any
+//! leader can continue it.
 
 use model::{RotateSucceeded, Succession, view};
 use pipeline::{Error, active_epoch};
@@ -11,8 +11,8 @@ use tokio::time::Instant;
 use super::renewal::{Renewal, next_keys};
 use crate::metrics::{SUCCESSION_KEYS, SUCCESSION_KEYS_ROTATED};
 
-/// Rotates the next keys of the old cluster. Those of the cluster itself have their bytes under the
-/// new KEK, and what they signed stays valid.
+/// Rotates the next batch of keys inherited from the old cluster. System keys are only rewrapped
+/// under the new KEK, so that their signatures stay valid.
 pub(crate) async fn rotate(renewal: &Renewal, until: Instant) -> Result<(), Error> {
     let rate = renewal.pace.rate()?;
     let (last, keys, epoch) = renewal.handles.local.read(|view| {

@@ -1,4 +1,4 @@
-//! Whose clock is wrong: the one that differs from the others'.
+//! Detects clock skew by comparing each member's clock with the median.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -7,12 +7,14 @@ use model_types::{NodeId, Time};
 
 use crate::lock::lock;
 
-/// A node that is further off should not lead: whatever expires or is due does so by the leader's clock.
+/// A node with more clock skew than this should not lead, because expiry and scheduled actions
+/// follow the leader's clock.
 const FAR_MS: u64 = 30_000;
-/// Of two that differ nobody can say which one is right.
+/// At least three clock readings are needed. With two that disagree, it is impossible to tell which
+/// is wrong.
 const WITNESSES: usize = 3;
 
-/// The members whose clocks were wrong at the last look. Clones are of the same node.
+/// The members whose clocks were skewed at the last check. Clones share state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Clocks(Arc<Mutex<BTreeSet<NodeId>>>);
 
@@ -21,7 +23,8 @@ impl Clocks {
         lock(&self.0).contains(&node)
     }
 
-    /// Compares what was read at one moment. Returns by how many milliseconds each wrong clock is ahead.
+    /// Compares simultaneous clock readings. Returns each skewed member's offset from the median in
+    /// milliseconds, positive if ahead.
     pub(crate) fn compare(&self, readings: &BTreeMap<NodeId, Time>) -> BTreeMap<NodeId, i64> {
         let wrong = wrong(readings);
         *lock(&self.0) = wrong.keys().copied().collect();

@@ -1,9 +1,10 @@
-//! Who should lead: a node whose slot can serve, if there is one.
+//! Keeps leadership on a healthy node whenever there is one.
 //!
-//! A node whose slot is sick, or lacks a KEK, or whose disk is nearly full, or which is cordoned or told
-//! to end does not campaign; if it leads it hands over. When nobody able leads for a while it leads as
-//! *caretaker*: reads, revocations and membership go on, uses answer that no HSM can serve. That ends
-//! by itself, as soon as somebody is able again.
+//! A node is unfit if its HSM is unhealthy or lacks a KEK, its disk is nearly full, or it is
+//! cordoned or draining. An unfit node does not campaign, and hands over leadership if it has it.
+//! If no leader emerges for a while, it campaigns anyway. A leader without a usable HSM is a
+//! *caretaker*: it serves reads, revocations and membership changes, but rejects cryptographic
+//! operations until a fit node is available.
 
 use std::time::Duration;
 
@@ -16,28 +17,29 @@ use crate::leadership::Leadership;
 use crate::metrics::CARETAKER;
 
 const LOOK: Duration = Duration::from_millis(100);
-/// A new epoch takes a moment to reach the slot; that is no reason to move the leadership.
+/// How long a leader may be unfit before it hands over. Importing a new KEK takes a moment, which
+/// should not cause a leader change.
 const GRACE: Duration = Duration::from_millis(500);
-/// Between two attempts to hand over.
+/// The delay between attempts to transfer leadership.
 const AGAIN: Duration = Duration::from_secs(1);
-/// Between two attempts to hand over to somebody who did not say how they are.
+/// The delay between attempts to transfer leadership to a voter whose status is unknown.
 const GUESS_AGAIN: Duration = Duration::from_secs(10);
 
-/// Keeps this node from leading while it is not fit to.
+/// Prevents this node from leading while it is unhealthy, cordoned or draining.
 #[derive(Debug)]
 pub(crate) struct Fitness {
     handles: Handles,
     unwrapper: Unwrapper,
     condition: Condition,
     leadership: Leadership,
-    /// A node without a usable slot leads only when nobody led for this long.
+    /// An unhealthy node campaigns only after the cluster has had no leader for this long.
     caretaker_after: Duration,
 }
 
-/// How it stands with this node and with the leadership.
+/// The inputs for deciding whether this node may campaign or should hand over leadership.
 #[derive(Clone, Copy, Debug)]
 struct Vitals {
-    /// For how long this node has not been able to lead as it should.
+    /// How long this node has been unfit to lead, or `None` if it is fit.
     unfit_for: Option<Duration>,
     leads: bool,
     leaderless_for: Option<Duration>,
@@ -58,14 +60,14 @@ fn decide(vitals: &Vitals) -> Decision {
     Decision { may_campaign: abandoned, hand_over: vitals.leads && unfit_for >= GRACE }
 }
 
-/// What the loop remembers from one look to the next.
+/// The state that the monitoring loop carries between checks.
 #[derive(Default)]
 struct Remembered {
     unfit_since: Option<Instant>,
     leaderless_since: Option<Instant>,
     may_campaign: Option<bool>,
     caretaker: bool,
-    /// Nobody took the leadership over.
+    /// Whether the last attempt to transfer leadership failed.
     stuck: bool,
     tried: Option<Instant>,
     guessed: Option<Instant>,
@@ -110,7 +112,7 @@ impl Fitness {
         });
         if remembered.may_campaign != Some(decision.may_campaign) {
             self.handles.replica.may_campaign(decision.may_campaign);
-            tracing::info!(may_campaign = decision.may_campaign, fit, "who may lead");
+            tracing::info!(may_campaign = decision.may_campaign, fit, "this node's eligibility for leadership changed");
             remembered.may_campaign = Some(decision.may_campaign);
         }
         if decision.hand_over && remembered.tried.is_none_or(|at| now - at >= AGAIN) {
@@ -121,10 +123,10 @@ impl Fitness {
         CARETAKER.set(caretaker);
         match (remembered.caretaker, caretaker) {
             (false, true) => tracing::warn!(
-                "this node leads as caretaker: reads, revocations and membership go on, uses of keys \
-                 are refused until a slot can serve"
+                "this node leads as caretaker: reads, revocations and membership changes still \
+                 work, but cryptographic operations are rejected until an HSM slot is usable"
             ),
-            (true, false) => tracing::info!(leads, "this node is caretaker no more"),
+            (true, false) => tracing::info!(leads, "this node is no longer a caretaker"),
             (true, true) | (false, false) => {}
         }
         remembered.caretaker = caretaker;
@@ -133,7 +135,7 @@ impl Fitness {
     async fn hand_over(&self, remembered: &mut Remembered) {
         let stuck = self.leadership.hand_over().await.is_none();
         if stuck && !remembered.stuck {
-            tracing::warn!("this node should not lead, and no other voter takes it over");
+            tracing::warn!("this node should not lead, but no other voter can take over");
         }
         remembered.stuck = stuck;
         let rested = remembered.guessed.is_none_or(|at| at.elapsed() >= GUESS_AGAIN);

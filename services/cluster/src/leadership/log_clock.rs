@@ -1,10 +1,11 @@
-//! The log's time, which only moves when the leader moves it.
+//! Advances the replicated clock, which moves only when the leader commits a log entry.
 //!
-//! A tick carries the clocks of a majority, and `apply` takes their median, so no single clock
-//! carries the cluster's time away. Ticks come at the start of a leadership, every 20 seconds, when
-//! something is due for a key, and when a proposal was refused because the log's time is far behind.
+//! A `Tick` entry carries clock readings from a majority of voters. The state machine takes their
+//! median, so one bad clock cannot skew the cluster's time. The leader ticks when it is elected,
+//! every 20 seconds, when a scheduled key action is due, and when a proposal is rejected because
+//! the replicated clock is far behind.
 //!
-//! The same readings show whose clock is wrong. A leader whose own clock is hands over.
+//! The same readings reveal clock skew. A leader with a skewed clock hands over leadership.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,12 +23,12 @@ use crate::messenger::Messenger;
 use crate::protocol::{Message, Reply};
 
 const LOOK: Duration = Duration::from_secs(1);
-/// After a tick for what was due: there may be more.
+/// The shorter poll interval used after scheduled key actions ran, since more may be due.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 const TICK: Duration = Duration::from_secs(20);
 const READING: Duration = Duration::from_millis(500);
 const LIMIT: Duration = Duration::from_secs(5);
-/// Destructions that are looked for at once.
+/// The maximum number of scheduled key destructions to look up and log per tick.
 const LOGGED: usize = 100;
 
 #[derive(Debug)]
@@ -68,7 +69,7 @@ impl LogClock {
                             self.log_destroyed(due);
                             pause = if is_due { LOOK_AGAIN } else { LOOK };
                         }
-                        Err(error) => tracing::debug!(%error, "no tick"),
+                        Err(error) => tracing::debug!(%error, "failed to advance the replicated clock"),
                     }
                 }
                 if self.leadership.clocks.is_wrong(self.handles.local.node_id()) {
@@ -80,7 +81,7 @@ impl LogClock {
             }
             tokio::select! {
                 _ = leader.changed() => {}
-                // A proposal was refused because the log's time is far behind.
+                // A proposal was rejected because the replicated clock is far behind real time.
                 () = self.handles.system.log_time().is_needed() => {
                     let outcome = self.tick(Instant::now() + LIMIT).await;
                     self.handles.system.log_time().tell(outcome);
@@ -90,20 +91,21 @@ impl LogClock {
         }
     }
 
-    /// Brings the log's time up to the clocks of a majority.
+    /// Advances the replicated clock to the median of the voters' clocks.
     async fn tick(&self, until: Instant) -> Result<Kept, Error> {
         let readings = self.readings().await?;
         self.compare(&readings);
         match self.handles.system.propose_once(Tick { readings }, until).await? {
-            // Without a cluster in the state there is no time to move.
+            // An uninitialized cluster has no replicated clock to advance.
             Ok(()) | Err(Reject::Uninitialised) => Ok(Kept::Up),
             Err(Reject::ClockUnwitnessed) => self.nudge(until).await,
             Err(reject) => Err(reject.into()),
         }
     }
 
-    /// Too few clocks answer. Any command moves the log's time by up to a minute, so one that changes
-    /// nothing else keeps it from falling so far behind that no command is taken any more.
+    /// Commits a no-op when too few voters report their clocks. Any log entry advances the
+    /// replicated clock by up to a minute, which keeps it from lagging so far that proposals are
+    /// rejected.
     async fn nudge(&self, until: Instant) -> Result<Kept, Error> {
         let epoch = self.handles.local.read(|view| pipeline::active_epoch(view))?.epoch;
         let change = AcknowledgeEpoch { epoch, node: self.handles.local.node_id() };
@@ -114,7 +116,7 @@ impl LogClock {
         }
     }
 
-    /// The clocks of the members that vote, as far as they answer.
+    /// Reads the clocks of all voters that respond.
     async fn readings(&self) -> Result<BTreeMap<NodeId, Time>, Error> {
         let members = self.handles.local.read(|view| view::members(view))?;
         let mut asked = JoinSet::new();
@@ -164,7 +166,7 @@ impl LogClock {
         due.unwrap_or_default()
     }
 
-    /// What was due before a tick, and is due no more.
+    /// Logs the scheduled key destructions that the last clock tick carried out.
     fn log_destroyed(&self, due: Vec<(KeyId, Option<Version>)>) {
         let left = self.destructions_due();
         for (key, version) in due.into_iter().filter(|due| !left.contains(due)) {

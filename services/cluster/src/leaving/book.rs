@@ -1,4 +1,5 @@
-//! What whoever lets members go remembers. Losing it costs time, and no quorum.
+//! The leader's in-memory record of granted drains and unreachable members. Losing it can delay a
+//! drain, but cannot cost the quorum.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,22 +10,24 @@ use tokio::time::Instant;
 use crate::protocol::{Intent, Leave};
 use crate::surveyor::NodeView;
 
-/// Who does not answer for so long is gone, and was not only slow.
+/// A member that has been unreachable for this long is considered down, not just slow.
 const SILENT: Duration = Duration::from_secs(10);
-/// Who was let go is back or removed by then, or needs a person.
+/// How long to remember the drain grant of an unreachable member. By then it should have restarted
+/// or been removed; otherwise an operator must step in.
 const BACK: Duration = Duration::from_mins(3);
 
-/// What whoever decides remembers. Losing it costs time, and no quorum.
+/// Tracks which members have permission to stop and which are unreachable.
 #[derive(Debug, Default)]
 pub(crate) struct Book {
-    /// Members that were let go and may not know it yet, by the run in which they asked.
+    /// The members with permission to stop, which they may not have received yet, and the run ID of
+    /// the process that asked.
     let_go: BTreeMap<NodeId, u64>,
-    /// Members that do not answer: since when, and when that was last seen.
+    /// The unreachable members, with the times of the first and the latest failed poll.
     silent: BTreeMap<NodeId, (Instant, Instant)>,
 }
 
 impl Book {
-    /// Lets a member go that asked in this run.
+    /// Grants permission to stop to the member's process with the ID `run`.
     pub(crate) fn let_go(&mut self, node: NodeId, run: u64) {
         self.let_go.insert(node, run);
     }
@@ -37,17 +40,20 @@ impl Book {
         let now = Instant::now();
         let silent = nodes.iter().filter(|view| view.status.is_none());
         let since = |node: NodeId| match self.silent.get(&node) {
-            // Nobody looked meanwhile: it may have been there.
+            // Keep the outage's start time only if the last poll was recent. After a long gap, the
+            // member may have been up in between.
             Some((since, seen)) if now - *seen < SILENT => *since,
             Some(_) | None => now,
         };
         self.silent = silent.map(|view| (view.node, (since(view.node), now))).collect();
-        // An earlier leader may have released them, and they cannot say so after they have stopped.
+        // Also record drains granted by an earlier leader, because those members cannot report them
+        // once they have stopped.
         let released = said.iter().filter(|(_, said)| said.intent == Intent::Goes);
         self.let_go.extend(released.map(|(node, said)| (*node, said.run)));
         let silent = &self.silent;
         self.let_go.retain(|node, run| match said.get(node) {
-            // It is back when it says another run, and stays after all when it says so.
+            // Drop the drain grant if the member has restarted (a new run ID) or is no longer
+            // draining.
             Some(said) => said.run == *run && said.intent != Intent::Stays,
             None => silent.get(node).is_some_and(|(since, seen)| *seen - *since < BACK),
         });

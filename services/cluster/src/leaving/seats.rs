@@ -1,4 +1,4 @@
-//! Whether the cluster can spare a voter now.
+//! Decides whether a voter can stop without costing the cluster its quorum.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +8,13 @@ use super::book::Book;
 use crate::protocol::{Intent, Leave, Phase, Waits};
 use crate::surveyor::{NodeView, Survey};
 
-/// The members, as whoever decides found them.
+/// Member status, as seen by the node that grants a drain.
 pub(crate) struct Seats {
     /// One set of voters, or the two halves of a joint configuration.
     pub(crate) halves: Vec<Vec<Seat>>,
-    /// Members that will vote.
+    /// Learners that are waiting to be promoted to voters.
     pub(crate) coming: Vec<NodeId>,
-    /// Members that answer, and do not know the question.
+    /// Reachable members whose release does not support the drain RPCs.
     pub(crate) older: BTreeSet<NodeId>,
     pub(crate) runs: BTreeMap<NodeId, u64>,
     names: BTreeMap<NodeId, String>,
@@ -23,22 +23,23 @@ pub(crate) struct Seats {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Seat {
     pub(crate) node: NodeId,
-    /// The cluster can count on it.
+    /// Whether the voter is healthy and caught up, and so counts towards the quorum.
     fit: bool,
-    /// It answers, or did a moment ago.
+    /// Whether the voter has responded recently.
     alive: bool,
     pub(crate) intent: Intent,
 }
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Verdict {
-    /// Whoever lives is told to end: there is nothing left to wait for.
+    /// Every live voter is draining, so the whole cluster is stopping and there is no reason to
+    /// wait.
     AllEnd,
     Spared,
     Waits(Vec<(NodeId, Missing)>),
 }
 
-/// Why the cluster can not count on a node.
+/// Why a node does not count towards the quorum during a drain.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Missing {
     Unfit,
@@ -55,7 +56,7 @@ impl Seats {
             let intent = match said.get(&node) {
                 _ if book.was_let_go(node) => Intent::Goes,
                 Some(said) => said.intent,
-                // An older program drains only when it ends.
+                // Older releases report `Draining` only when they are already shutting down.
                 None if phase == Some(Phase::Draining) => Intent::Goes,
                 None => Intent::Stays,
             };
@@ -81,7 +82,8 @@ impl Seats {
         }
     }
 
-    /// Names another voter that was allowed to stop, and is neither back nor removed.
+    /// Returns a reason to wait if another voter was allowed to stop and has not yet restarted or
+    /// been removed.
     pub(crate) fn wait_for_released(&self, node: NodeId) -> Option<Waits> {
         let mut seats = self.halves.iter().flatten();
         let released = seats.find(|seat| seat.node != node && seat.intent == Intent::Goes)?;
@@ -96,7 +98,7 @@ impl Seats {
                     "{name} does not serve (delete the pod of {name}: it comes back with the new \
                      revision)"
                 ),
-                Missing::LetGo => format!("{name} was let go before, and is not back"),
+                Missing::LetGo => format!("{name} was allowed to stop and has not come back yet"),
                 Missing::NoVoterYet => format!("{name} does not vote yet"),
             }
         });
@@ -105,8 +107,8 @@ impl Seats {
     }
 }
 
-/// Whether the cluster can spare a voter now: those that stay and are fit must be a quorum of every half.
-/// Where all others are there and no quorum without it, as in a cluster of two, waiting brings nothing.
+/// Decides whether a voter may stop: the remaining healthy voters must form a quorum in every voter
+/// set. The drain is also allowed if waiting cannot help, as in a healthy two-node cluster.
 pub(crate) fn spare(halves: &[Vec<Seat>], coming: &[NodeId], asks: NodeId) -> Verdict {
     let ends = |seat: &Seat| seat.node == asks || seat.intent != Intent::Stays;
     if halves.iter().flatten().filter(|seat| seat.alive).all(ends) {
@@ -138,7 +140,8 @@ pub(crate) fn spare(halves: &[Vec<Seat>], coming: &[NodeId], asks: NodeId) -> Ve
 mod tests {
     use super::*;
 
-    /// A voter a word: `+` is fit, `-` is not, `x` does not answer; `t` was told to end, `g` let go.
+    /// Parses one voter per word: `+` is healthy, `-` unhealthy and `x` unreachable. The suffix `t`
+    /// means drain requested, and `g` drain granted.
     fn half(text: &str) -> Vec<Seat> {
         let seat = |(word, node): (&str, u64)| Seat {
             node: NodeId(node),

@@ -1,20 +1,21 @@
-//! What a removal would cost: the quorum, or the margin up to which losses are survived.
+//! Checks whether removing a voter would cost the cluster its quorum or its fault tolerance.
 
 use model::{Survives, Voter, survives};
 use model_types::NodeId;
 
-/// Why a removal would hurt.
+/// Why removing a voter is unsafe.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub(crate) enum Loss {
     #[error("it is the last voter: have another node join first")]
     LastVoter,
-    #[error("the voters left could not serve: repair or add one first")]
+    #[error("the remaining voters could not serve: repair or add one first")]
     Quorum,
     #[error("the cluster would survive no further loss: add a node first")]
     Margin,
 }
 
-/// A removal that makes nothing worse, that of a node that is lost already, is fine.
+/// Returns the risk of removing `node`, or `None` if the removal makes nothing worse, for example
+/// because the node is already down.
 pub(crate) fn loses(halves: &[Vec<Voter>], node: NodeId) -> Option<Loss> {
     if !halves.iter().flatten().any(|voter| voter.node == node) {
         return None;
@@ -35,7 +36,7 @@ pub(crate) fn loses(halves: &[Vec<Voter>], node: NodeId) -> Option<Loss> {
     (before > 0 && after == 0).then_some(Loss::Margin)
 }
 
-/// Whether the fit voters are no majority of those that vote now without this one.
+/// Returns whether the other healthy voters fall short of a majority without `node`.
 pub(crate) fn needed_to_leave(halves: &[Vec<Voter>], node: NodeId) -> bool {
     let others = |half: &Vec<Voter>| {
         half.iter().filter(|voter| voter.fit && voter.node != node).count() <= half.len() / 2
@@ -47,7 +48,7 @@ pub(crate) fn needed_to_leave(halves: &[Vec<Voter>], node: NodeId) -> bool {
 mod tests {
     use super::*;
 
-    /// `+` is a fit voter, `-` one that is not.
+    /// Parses one voter per character: `+` is healthy and `-` is unhealthy.
     fn voters(text: &str) -> Vec<Vec<Voter>> {
         let voter = |(mark, node)| Voter { node: NodeId(node), zone: None, fit: mark == '+' };
         vec![text.chars().zip(1..).map(voter).collect()]

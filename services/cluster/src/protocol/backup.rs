@@ -1,9 +1,9 @@
-//! What a member says of its scheduled backups.
+//! The messages in which a member reports on its scheduled backups.
 
 use model_types::Time;
 use serde::{Deserialize, Serialize};
 
-/// A backup that was read back as it was written.
+/// A backup that was written and then verified by reading it back.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub struct Verified {
     pub at: Time,
@@ -11,13 +11,13 @@ pub struct Verified {
     pub bytes: u64,
 }
 
-/// What a member says of its backups.
+/// The status of one member's scheduled backups.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 pub(crate) struct BackupStatus {
-    /// Absent where none are configured.
+    /// The backup interval, or `None` if the member has no backup schedule.
     pub(crate) interval_ms: Option<u64>,
     pub(crate) running: bool,
     pub(crate) last: Option<Verified>,
-    /// The last attempt, if it failed: when, and why.
+    /// The time and error message of the last backup attempt, if it failed.
     pub(crate) failed: Option<(Time, String)>,
 }

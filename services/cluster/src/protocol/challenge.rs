@@ -1,8 +1,8 @@
-//! What a joiner's slot has to open before the node is shown to an operator.
+//! The challenge that a joining node's HSM must answer before operators see the join request.
 
 use serde::{Deserialize, Serialize};
 
-/// What the joiner is sent.
+/// A throwaway KEK, wrapped to the joining node, which its HSM must unwrap.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Challenge {
     pub(crate) id: [u8; 16],

@@ -1,16 +1,18 @@
-//! A member's identity key says which key in its memory stands for it while its slot is away.
+//! A statement, signed by a member's identity key, that lets an in-memory key authenticate the
+//! member while its HSM is unavailable.
 
 use model_types::{Lineage, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
-/// Nothing else that an identity key signs begins so.
+/// The domain separator that distinguishes delegations from everything else that an identity key
+/// signs.
 const DOMAIN: &[u8] = b"strongroom delegated key\0";
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) struct Delegation {
     pub(crate) lineage: Lineage,
     pub(crate) node: NodeId,
-    /// The public half, as in a handshake.
+    /// The delegate's public key, encoded as in the TLS handshake.
     pub(crate) key: Vec<u8>,
     pub(crate) until: Time,
 }
@@ -22,7 +24,7 @@ pub(crate) struct SignedDelegation {
 }
 
 impl Delegation {
-    /// What the identity key signs.
+    /// Returns the bytes that the member's identity key signs.
     pub(crate) fn to_sign(&self) -> Vec<u8> {
         [DOMAIN, &trust::encode(self)].concat()
     }

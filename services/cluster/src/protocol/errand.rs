@@ -1,7 +1,7 @@
-//! What members ask of one another since format 4, each kind with a type of its own.
+//! The RPCs between members that were added with state format 4. Each has its own response type.
 //!
-//! These have a first byte of their own on the forward lane: a program that does not know it refuses
-//! before anything is done, and [`Message`](super::Message) keeps its shape.
+//! They use a separate prefix byte on the forward channel, so older releases reject them cleanly
+//! and [`Message`](super::Message) stays unchanged.
 
 use model_types::{NodeId, TokenId};
 use pipeline::Error;
@@ -12,7 +12,7 @@ use trust::{AdmissionGrant, OperatorsLink};
 use super::leaving::LeavingErrand;
 use super::location::Here;
 
-/// The first byte of a request on the forward lane that is one of these.
+/// The first byte of a forward channel request that contains one of this module's RPCs.
 pub const ERRAND_PREFIX: u8 = 3;
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -21,34 +21,36 @@ pub(crate) enum Errand {
     TakeOver(TakeoverErrand),
     Scaling(ScalingErrand),
     Condition(ConditionErrand),
-    /// Do you reach me there?
+    /// Announces the sender's address and asks the receiver to verify it.
     Locate(Here),
 }
 
-/// Of whoever takes a cluster over that founded itself, asked of the leader.
+/// Requests to the leader when operators take control of an auto-bootstrapped cluster.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum TakeoverErrand {
     FirstToken { id: TokenId, digest: [u8; 32] },
     TakeOver { link: Option<OperatorsLink>, grant: Option<AdmissionGrant> },
 }
 
-/// Of the leader that removes members whom nobody expects any more.
+/// Requests that the leader sends before it removes a member that the configuration no longer
+/// lists.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum ScalingErrand {
-    /// Whom does your configuration expect?
+    /// Requests the member names listed in the receiver's configuration.
     Expected,
 }
 
-/// Of whoever shows how the members are.
+/// Requests for details of a member's health.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum ConditionErrand {
-    /// What does not work on your node?
+    /// Requests the receiver's active warnings.
     Warnings,
-    /// Do you vote and serve, with your certificate? Nodes of 0.2.0 reject this request.
+    /// Asks whether the receiver is a ready voter with its TLS certificate installed. Version 0.2.0
+    /// rejects this request.
     Settled,
 }
 
-/// `T` is what the errand's kind answers.
+/// The response to an RPC. `T` is the success type of that RPC.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) enum ErrandReply<T> {
     Done(T),

@@ -45,7 +45,8 @@ fn cluster_messages_match_the_golden_file() {
     suite.message::<ErrandReply<bool>>("rpc.settled.response");
     suite.message::<ErrandReply<Located>>("rpc.locate.response");
 
-    // Signed statements travel as opaque bytes. The golden files of `domain` pin the other ones.
+    // Signed statements travel as opaque bytes, so pin these two here. The golden files of the
+    // `model` crate cover the other statement types.
     suite.message::<trust::SettingsStatement>("statement.settings");
     suite.message::<trust::NamesStatement>("statement.names");
 

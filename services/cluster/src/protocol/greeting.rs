@@ -1,4 +1,4 @@
-//! How the expected members of an installation tell one another how far they are.
+//! The messages with which auto-bootstrap nodes learn whether their peers belong to a cluster.
 
 use model_types::Lineage;
 use serde::{Deserialize, Serialize};
@@ -17,16 +17,17 @@ pub(crate) struct Greeted {
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(crate) enum Stage {
-    /// Its volume never belonged to a cluster. Under which name it runs, and the digest of whom it expects
-    /// and of its operators.
+    /// The node's volume has never belonged to a cluster. `expects` is a digest of its configured
+    /// members and operators.
     Empty { name: String, expects: [u8; 32] },
-    /// Its volume belonged to one: it founds nothing, and waits for one to join.
+    /// The node's volume once belonged to a cluster, so it waits to join one and never bootstraps.
     Returning,
     Member {
         lineage: Lineage,
-        /// The digest of the operators in the join token of the installation, while it admits.
+        /// The digest of the operator keys in the auto-bootstrap join token, or `None` if automatic
+        /// admission is off.
         admits: Option<[u8; 32]>,
-        /// Whether the asker was one of its members and is none any more.
+        /// Whether the requesting node was removed from this cluster.
         removed_you: bool,
     },
 }

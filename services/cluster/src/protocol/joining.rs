@@ -1,4 +1,4 @@
-//! What a node that wants to join and a member say to each other.
+//! The messages between a joining node and a cluster member.
 
 use model::Member;
 use model_types::{ClusterId, NodeId};
@@ -12,34 +12,39 @@ use super::location::ProcessId;
 
 #[derive(Deserialize, Serialize)]
 pub(crate) enum JoinRequest {
-    /// Who are you? Asked before anything is shown.
+    /// Requests the server's signed member record. The joining node verifies it before it sends its
+    /// token.
     Who,
     Ask(Box<Ask>),
-    /// A member that the server's state does not know yet brings its signed statement, and others'.
+    /// Signed member records, sent by a member that the server does not know yet.
     Introduce(Vec<Member>),
-    /// In which format is the state? Programs before format 2 do not know the question.
+    /// Requests the cluster's state format. Releases before state format 2 reject this request.
     Format,
-    /// As of format 3: whoever asks for the first time is given a challenge.
+    /// Starts a join in state format 3 and later. The first attempt is answered with an HSM
+    /// challenge.
     Apply(Box<Apply>),
     Prove(Box<Proof>),
-    /// The joiner's own statement, signed with the key of its token's grant.
+    /// The joining node's member statement, signed with the key of its token's admission grant.
     Vouch(Box<Vouched>),
-    /// How did the operators change? Asked in format 3 and later.
+    /// Requests the history of operator key changes. Used in state format 3 and later.
     Operators,
-    /// Before `Introduce`, by a member whom others signed for than those the server knows.
+    /// Operator key changes that the server may have missed. Sent before `Introduce`, so that the
+    /// server can verify the member records.
     Follow(Vec<OperatorsLink>),
-    /// How far are you? Among those of one installation. Programs before format 4 do not know it.
+    /// Requests the receiver's auto-bootstrap stage. Releases before state format 4 reject this
+    /// request.
     Greet(Box<Greeting>),
-    /// Which key stands for you while your slot is away? By a member who tells the same of itself. Programs
-    /// before format 4 do not know it.
+    /// Exchanges the delegate keys that two members use during an HSM outage. Releases before state
+    /// format 4 reject this request.
     Delegate(Option<Box<SignedDelegation>>),
-    /// Which process are you? Programs before format 4 do not know it.
+    /// Requests the receiver's random process ID. Releases before state format 4 reject this
+    /// request.
     Process,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum JoinAnswer {
-    /// The server, as the operators signed for it.
+    /// The operator keys and the server's operator-signed member record.
     Presence {
         operators: Operators,
         member: Box<Member>,
@@ -49,16 +54,17 @@ pub(crate) enum JoinAnswer {
     },
     Admitted(Box<Admission>),
     Introduced,
-    /// For good.
+    /// The request was rejected permanently.
     Refused(String),
-    /// For now.
+    /// The request failed temporarily and may be retried.
     Unavailable(String),
     Format {
         current: u16,
     },
-    /// Nobody is shown to an operator before its slot answered.
+    /// A challenge that the joining node's HSM must answer before operators see the join request.
     Challenge(Box<Challenge>),
-    /// As `Pending`, under a grant: whoever has its key may sign.
+    /// Like `Pending`, but the token has an admission grant, so a holder of the grant's key can
+    /// approve the join.
     Grantable {
         statement: Statement,
         grant: AdmissionGrant,
@@ -73,7 +79,8 @@ pub(crate) enum JoinAnswer {
 
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Ask {
-    /// Without the private half of a grant's key, which is the joiner's alone.
+    /// The join token, without the admission grant's private key, which never leaves the joining
+    /// node.
     pub(crate) token: String,
     pub(crate) name: String,
     pub(crate) enrolment: Vec<u8>,
@@ -86,7 +93,7 @@ pub(crate) struct Ask {
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Apply {
     pub(crate) ask: Ask,
-    /// A member of this name whose slot is lost goes when this node comes.
+    /// Whether to replace the existing member with the same name, whose HSM was lost.
     pub(crate) replace: bool,
 }
 

@@ -1,32 +1,33 @@
-//! What members say to one another when one is told to end.
+//! The messages that coordinate draining a member.
 
 use model_types::NodeId;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum LeavingErrand {
-    /// How does it stand with you? Asked of every member by whoever decides who may go.
+    /// Requests the receiver's drain status. A node sends this to every member before it grants a
+    /// drain.
     Standing,
-    /// The same, to be shown.
+    /// Requests the receiver's drain status for display only, without side effects.
     Look,
-    /// Asked of the leader: I am told to end. May I?
+    /// Asks the leader for permission to stop.
     MayEnd,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum LeavingAnswer {
     Standing(Leave),
-    /// It may end, by the word of this node.
+    /// The node `by` grants permission to stop.
     Go {
         by: NodeId,
     },
     Wait(Waits),
 }
 
-/// What a member says of its own leaving.
+/// The drain status that a member reports.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(crate) struct Leave {
-    /// Of this process: one that came back has another.
+    /// Identifies this run of the member's process. It changes on restart.
     pub(crate) run: u64,
     pub(crate) intent: Intent,
     pub(crate) waits: Option<Waits>,
@@ -35,16 +36,16 @@ pub(crate) struct Leave {
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) enum Intent {
     Stays,
-    /// It was told to end, and waits until the cluster can spare it.
+    /// The member was asked to drain, and is waiting for permission to stop.
     Told,
-    /// It was let go, or ends already.
+    /// The member has permission to stop, or is already shutting down.
     Goes,
 }
 
-/// Whom a member that is told to end waits for.
+/// The nodes that a draining member must wait for before it can stop.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 pub struct Waits {
     pub nodes: Vec<NodeId>,
-    /// What is in the way, and the way out; `None` where nothing is.
+    /// Explains what blocks the drain and how to resolve it. `None` if nothing does.
     pub why: Option<String>,
 }

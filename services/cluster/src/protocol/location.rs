@@ -1,24 +1,25 @@
-//! Where a member is, told by the member itself.
+//! The messages with which a member announces its peer address.
 
 use model_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// Drawn by each process anew.
+/// A random ID that each process generates at startup.
 pub(crate) type ProcessId = [u8; 16];
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) struct Here {
-    /// Who says so, by its own state: whoever was away may take a new member for the one before it in its slot.
+    /// The sender's node ID. An outdated receiver could otherwise mistake the sender for a removed
+    /// member that used the same HSM.
     pub(crate) node: NodeId,
     pub(crate) process: ProcessId,
     pub(crate) peer_address: String,
 }
 
-/// What the other member found.
+/// The result of verifying a member's announced address.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) enum Located {
     Reached,
     NotReached,
-    /// Another process answers as this member, where it was before.
+    /// Another process with this member's identity is still running at the previous address.
     Copy,
 }

@@ -1,7 +1,7 @@
-//! What members tell and ask one another beside the log: readings, acknowledgements, relays.
+//! Requests between members outside Raft: status queries, acknowledgements and relayed joins.
 //!
-//! A member speaks for itself only: whatever a message is about is the node that sent it. What
-//! changes the state goes to the leader, which proposes it.
+//! A report always concerns its sender, so one member cannot speak for another. Requests that
+//! change the state go to the leader, which proposes the change.
 
 use model_types::{Epoch, NodeId, Time};
 use pipeline::Error;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::backup::BackupStatus;
 use super::node::{NodeRecovery, NodeStatus};
 
-/// The first byte of a request on the forward lane that is one of these.
+/// The first byte of a forward channel request that contains one of this module's messages.
 pub const LANE_PREFIX: u8 = 2;
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -36,16 +36,17 @@ pub(crate) enum Message {
         spki: Vec<u8>,
         request: Vec<u8>,
     },
-    /// Which format of the state can you read? Programs before format 2 do not know the question.
+    /// Requests the newest state format that the receiver supports. Releases before state format 2
+    /// reject this request.
     Format,
-    /// Asked of the leader: an index that holds everything acknowledged before.
+    /// Requests a read index from the leader: a log index that covers all acknowledged writes.
     Barrier,
     BackupStatus,
-    /// Make the scheduled backup; the answer only says that it began.
+    /// Starts a scheduled backup. The response does not wait for the backup to finish.
     MakeBackup,
-    /// How did your last start find your state?
+    /// Asks how the receiver recovered its state at its last startup.
     Recovery,
-    /// From which index on do you keep the log?
+    /// Requests the index up to which the receiver has purged its Raft log.
     Keeps,
 }
 
@@ -65,7 +66,7 @@ pub(crate) enum Reply {
     Keeps { from: u64 },
 }
 
-/// A reply of another kind than the question's.
+/// Builds the error for a response whose type does not match the request.
 pub(crate) fn unexpected(reply: &Reply) -> Error {
-    Error::Internal(format!("an answer to another question: {reply:?}"))
+    Error::Internal(format!("unexpected response: {reply:?}"))
 }

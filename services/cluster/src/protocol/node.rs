@@ -1,8 +1,9 @@
-//! What a member says of itself.
+//! The status that a member reports about itself.
 
 use raft_store::RecoveryPath;
 use serde::{Deserialize, Serialize};
 
+/// A node's lifecycle phase.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Serialize)]
 pub enum Phase {
     Joining,
@@ -11,6 +12,7 @@ pub enum Phase {
     Draining,
 }
 
+/// A node's Raft role. `Caretaker` is a leader that cannot use its HSM.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Serialize)]
 pub enum Role {
     Leader,
@@ -19,30 +21,31 @@ pub enum Role {
     Learner,
 }
 
-/// What a member says of itself.
+/// A member's self-reported health and replication progress.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct NodeStatus {
     pub phase: Phase,
     pub role: Role,
     pub hsm_kind: String,
     pub hsm_healthy: bool,
-    /// Why not, for operators.
+    /// Why the HSM is unhealthy, as a message for operators.
     pub hsm_reason: Option<String>,
     pub hsm_profile: String,
     pub applied_index: u64,
     pub digest_index: u64,
     pub digest: String,
     pub version: String,
-    /// It should lead, if it got to.
+    /// Whether the node is healthy enough to be the leader.
     pub fit: bool,
 }
 
-/// How a member's last start found its state. Members tell one another: its shape stays.
+/// How a member recovered its state at its last startup. This type is sent between nodes, so its
+/// encoding must not change.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct NodeRecovery {
     pub path: RecoveryPath,
-    /// Why the state was put into the quarantine then.
+    /// Why the stored state was quarantined at startup, if it was.
     pub quarantined: Option<String>,
-    /// What is in the quarantine now, by name.
+    /// The names of the entries currently in the quarantine directory.
     pub in_quarantine: Vec<String>,
 }

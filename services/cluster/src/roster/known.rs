@@ -1,4 +1,5 @@
-//! One roster, made in one place from the state and from what this node was told besides.
+//! Builds the set of trusted members from the replicated state and the signed member records
+//! received outside the log.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -7,29 +8,31 @@ use model::{Broken, Member, Records, Standing, view};
 use model_types::{NodeId, Revision};
 use trust::{OperatorsLink, Pinned, Statement};
 
-/// A member that is believed.
+/// A member whose operator signatures have been verified.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Peer {
     pub statement: Statement,
     pub peer_address: String,
 }
 
-/// What one view of the state says about the members.
+/// The membership records from one read of the replicated state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Written {
-    /// Of the cluster; `None` while the state has none.
+    /// The revision of the cluster record, or `None` if the cluster is not initialized.
     pub(super) revision: Option<Revision>,
-    /// The first node that can be of this cluster, and not of one before it.
+    /// The lowest node ID in this cluster. Lower IDs belong to a cluster that it was restored or
+    /// recovered from.
     first: Option<NodeId>,
     members: Vec<Member>,
     links: Vec<OperatorsLink>,
 }
 
-/// All that a roster is made from.
+/// The inputs from which the set of trusted members is computed.
 #[derive(Clone, Debug)]
 pub(super) struct Sources {
     pub(super) me: NodeId,
-    /// They move along the changes that the operators before signed.
+    /// The trusted operator keys. They change only through rotations signed by the previous
+    /// operators.
     pub(super) pinned: Arc<Pinned>,
     pub(super) seeds: Vec<Member>,
     pub(super) introduced: BTreeMap<NodeId, Member>,
@@ -44,7 +47,8 @@ pub(super) struct Known {
 }
 
 impl Written {
-    /// `None` while the cluster has the revision `known`.
+    /// Reads the membership records, or returns `None` if the cluster record is still at revision
+    /// `known`.
     pub(super) fn since(
         known: Option<Revision>,
         records: &impl Records,
@@ -65,7 +69,8 @@ impl Written {
 }
 
 impl Sources {
-    /// While the state has no cluster: whoever admitted this node was of its cluster.
+    /// Returns the lowest node ID in this cluster. Until the state is initialized, this is the
+    /// lowest ID among the members received on joining.
     pub(super) fn first(&self) -> NodeId {
         let first_seed = || self.seeds.iter().map(|seed| seed.node).min();
         self.written.first.or_else(first_seed).unwrap_or_default()
@@ -87,7 +92,7 @@ impl From<Sources> for Known {
     }
 }
 
-/// The members that may be talked to, as of one state.
+/// Returns the members that this node may communicate with.
 pub(super) fn believed(
     pinned: &Pinned,
     me: NodeId,
@@ -96,7 +101,7 @@ pub(super) fn believed(
     seeds: &[Member],
     introduced: &BTreeMap<NodeId, Member>,
 ) -> BTreeMap<NodeId, Peer> {
-    // Once the state has this node it is past its admission, and knows all that the seeds said.
+    // Once the state contains this node's own admission, it supersedes the seed members.
     let admitted = members.iter().any(|member| member.node == me);
     let seeds = seeds.iter().filter(|_| !admitted);
     let told: BTreeMap<NodeId, &Member> = seeds
@@ -112,7 +117,7 @@ pub(super) fn believed(
                 Some((member.node, Peer { statement, peer_address }))
             }
             Err(refused) => {
-                tracing::error!(node = member.node.0, %refused, "a member is not believed");
+                tracing::error!(node = member.node.0, %refused, "ignoring a member that lacks valid operator signatures");
                 None
             }
         })

@@ -58,7 +58,7 @@ fn a_member_of_the_cluster_before_is_in_no_roster_whoever_introduces_it() {
     let peers = believed(&pinned, NodeId(4), NodeId(4), &[signed(4)], &[signed(4)], &introduced);
     assert_eq!(nodes(&peers), [4, 5]);
 
-    // A joiner that has no state yet knows it by those who admitted it.
+    // A joining node without state infers the cluster's lowest node ID from its seed members.
     let roster = Roster::new(NodeId(5), pinned, vec![signed(4)]);
     roster.introduce(&[signed(1), signed(6)]);
     assert_eq!(nodes(&roster.peers()), [4, 6]);

@@ -1,4 +1,4 @@
-//! Another CA, from its announcement to the end of the one before.
+//! Tests of certificate issuance and CA rotation.
 
 use super::*;
 
@@ -13,7 +13,7 @@ impl Cluster {
             .trusted
     }
 
-    /// The CA whose certificates all nodes were issued last.
+    /// Returns whether every node's latest certificate was issued by this CA.
     fn issued_by(&self, authority: &str) -> bool {
         self.nodes.values().all(|node| {
             let issued = node.certificates.issued().borrow().clone();
@@ -101,7 +101,7 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
     let given = async || {
         let chain = leader.certificates.sign(member, &spki, &asked).await.unwrap();
         let names = ca::names_in(&chain).unwrap();
-        // Without its name at the front, and the three of loopback at the end.
+        // Skip the node's own name at the start and the three loopback names at the end.
         names[1..names.len() - 3].to_vec()
     };
     assert_eq!(given().await, [own.as_str()]);
@@ -111,7 +111,8 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
     leader.settings.patch(&mut cluster.invocation(Action::UpdateSettings), patch).await.unwrap();
     assert_eq!(given().await, [own.as_str(), "kms.test"]);
 
-    // It says that it is where the other one is, and its own loops do not correct that.
+    // The member claims another member's host. Stop its background tasks first, so that they do not
+    // correct the address.
     cluster.nodes[&member.0].stop.send_replace(true);
     let peer_address = cluster.nodes[&member.0].handles.local.node().peer_address.clone();
     let moved = model::MoveMember {

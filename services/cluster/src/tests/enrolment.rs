@@ -1,5 +1,4 @@
-//! Nodes that come back without their volume or without their slot, that can not prove their slot,
-//! and that are let in by a grant.
+//! Tests of rejoining after a lost volume or HSM, the HSM challenge, and admission grants.
 
 use crypto::sign::{GRANT, GRANTED_MEMBER};
 use model_types::{Time, TokenId};
@@ -10,7 +9,8 @@ use crate::joining::challenge;
 use crate::protocol::{Apply, Ask, JoinAnswer, JoinRequest, Message, Proof};
 
 impl Cluster {
-    /// As many vote as there are nodes, each holds the active epoch, nothing is under another one.
+    /// Returns whether every node is a voter and holds the active KEK, and no key is wrapped under
+    /// an older KEK.
     fn whole(&self) -> bool {
         self.nodes.values().any(Node::is_leader)
             && self.nodes.values().all(|node| {
@@ -43,7 +43,7 @@ impl Cluster {
         member.unwrap().map(|member| member.standing)
     }
 
-    /// Asks once with a token, and is admitted or refused without an operator.
+    /// Attempts to join with a token, without any operator approval.
     async fn ask(&self, name: &str, token: &str, replace: bool) -> Result<Admitted, JoinError> {
         let slot = open_slot(self.dir.path(), name);
         let joined = self.ask_with(&slot, name, token, replace).await;
@@ -64,7 +64,8 @@ impl Cluster {
         join(slot, token, &self.addresses(), &me, deadline, |_| {}).await
     }
 
-    /// A token that admits, within these bounds.
+    /// Creates a join token with an admission grant, limited to `uses` nodes whose names match
+    /// `pattern`.
     async fn granted_token(&self, pattern: &str, uses: u32) -> (TokenId, String) {
         let new = NewJoinToken {
             name: None,
@@ -116,11 +117,11 @@ async fn a_lost_volume_joins_as_a_new_node_and_retires_the_old_one() {
     cluster.create_key("k").await;
     let ciphertext = cluster.encrypt("k").await;
 
-    // While the old one answers nobody takes its place, whatever slot asks.
+    // A member cannot be replaced while it is still running, even by a node with the same HSM.
     let token = cluster.join_token().await;
     let slot = cluster.nodes[&3].slot.clone();
     let refused = cluster.ask_with(&slot, "n3", &token, false).await.unwrap_err();
-    assert!(refused.to_string().contains("node 3 answers still"), "{refused}");
+    assert!(refused.to_string().contains("node 3 is still running"), "{refused}");
     drop(slot);
 
     for lost in [3, 4] {
@@ -232,7 +233,7 @@ async fn whoever_does_not_answer_the_challenge_is_shown_to_nobody() {
             .is_empty()
     );
     let plain = tell(&JoinRequest::Ask(Box::new(apply().ask))).await;
-    assert!(format!("{plain:?}").contains("does not answer the challenge"), "{plain:?}");
+    assert!(format!("{plain:?}").contains("must answer the HSM challenge"), "{plain:?}");
 
     let proved = prove(third.id, sealed).await;
     assert!(matches!(proved, JoinAnswer::Pending { .. }), "{proved:?}");
@@ -267,7 +268,8 @@ async fn a_granted_token_admits_within_its_bounds() {
     assert!(own.verified(&admitted.pinned).is_ok(), "every node can verify it alone");
     assert!(cluster.leader().roster.peer(NodeId(2)).is_some());
 
-    // Without the key of the grant it is a token like any other; with another key it is none.
+    // Without the grant's private key, the token needs operator approval. With the wrong key, it is
+    // rejected.
     let shown = token.rsplit_once('.').unwrap().0;
     refused(cluster.ask("kms-1", shown, false).await, "awaits an operator's signature");
     let forged = format!("{shown}.{}", hex::encode([9; 32]));
@@ -275,7 +277,7 @@ async fn a_granted_token_admits_within_its_bounds() {
     assert_eq!(cluster.ask("kms-1", &token, false).await.unwrap().node, NodeId(3));
     refused(cluster.ask("kms-2", &token, false).await, not_for_it);
 
-    // The key of a grant signs members, and nothing for which operators are needed.
+    // A grant's key can sign only member statements. It cannot stand in for an operator signature.
     let statement = GrantStatement {
         lineage: cluster.leader().roster.pinned().lineage,
         token: id,
@@ -302,7 +304,8 @@ async fn a_granted_token_admits_within_its_bounds() {
     cluster.stop().await;
 }
 
-/// Its process runs on, with its key and its open connections: nobody answers it any more.
+/// Peers must reject a removed node even though it is still running with its key and its open
+/// connections.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_member_is_refused_by_every_other_at_once() {
     let cluster = Cluster::of_three().await;
@@ -339,7 +342,7 @@ async fn a_removed_member_is_refused_by_every_other_at_once() {
         let asked = cluster.nodes[other].roster.peer(NodeId(*gone));
         assert_eq!(asked, None);
         assert_eq!(whose(other), None, "its key in memory counts on");
-        // Not for a moment, whoever introduces it meanwhile.
+        // Concurrent introductions must not make the removed member trusted again, even briefly.
         let roster = &cluster.nodes[other].roster;
         std::thread::scope(|scope| {
             let introducing = scope

@@ -1,4 +1,4 @@
-//! Tokens whose time is over.
+//! Tests the cleanup of expired tokens.
 
 use model::{Broken, CreateToken, view};
 use model_types::TokenId;
@@ -31,7 +31,7 @@ async fn tokens_leave_the_state_a_week_after_they_expired() {
     assert!(node.handles.requests.recognizes(&caller().credential));
     for (day, are_there) in [(6, true), (8, false)] {
         node.clock.0.store(day * DAY, Ordering::Relaxed);
-        // The time of the log moves with a change.
+        // Commit a change to advance the replicated clock.
         make(day.try_into().unwrap()).await;
         Expired::new(node.handles.clone()).sweep().await.unwrap();
         assert_eq!(node.settings.show(&mut caller()).await.err(), Some(Error::Unauthenticated));

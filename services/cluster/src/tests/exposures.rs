@@ -1,4 +1,4 @@
-//! Slots in other hands, and KEKs that are replaced because they are used up.
+//! Tests of lost HSMs, and of KEK rotation at the wrap limit.
 
 use model::{KekPolicyPatch, SettingsPatch};
 use model_types::Epoch;
@@ -24,7 +24,8 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     let ciphertext = cluster.encrypt("k69").await;
     let before = active(cluster.leader());
     let lost = NodeId(if cluster.leader().node_id() == NodeId(3) { 2 } else { 3 });
-    // The margin is lost with the slot: that is no reason to leave it in.
+    // Evicting a node with a lost HSM needs no `force`, even though the cluster loses its fault
+    // tolerance.
     let removed = cluster
         .leader()
         .members
@@ -90,7 +91,7 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     cluster.stop().await;
 }
 
-/// A slot may be lost after its node was removed in peace.
+/// An HSM can be reported lost after its node was removed normally.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_slot_of_a_node_that_left_is_lost_later() {
     let cluster = Cluster::of_three().await;
@@ -156,7 +157,7 @@ async fn a_kek_that_wrapped_as_much_as_it_may_is_replaced() {
     assert_eq!(set.kek.wraps_max, 100);
     cluster.create_key("k").await;
     for _ in 0..100 {
-        // Rotated while the KEK is being replaced, it is tried again under the new one.
+        // A key rotation that races with the KEK rotation is retried under the new KEK.
         let rotate = async |it: &mut Invocation| cluster.keys().rotate_key(it, &named("k")).await;
         cluster
             .leader()

@@ -1,4 +1,4 @@
-//! A cluster whose members read different formats, and its switch to the newer one.
+//! Tests upgrading the state format in a cluster whose members support different formats.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -13,7 +13,7 @@ impl Cluster {
         found.unwrap().map_or(0, |cluster| cluster.format)
     }
 
-    /// Ends a node and starts it again on what it kept, reading up to this format.
+    /// Restarts a node on its existing data, supporting state formats up to `format_max`.
     async fn restart(&mut self, id: u64, format_max: u16) {
         let node = self.nodes.remove(&id).unwrap();
         let NodeInfo { name, api_address, peer_address, zone, .. } =
@@ -42,7 +42,7 @@ impl Cluster {
         self.nodes.insert(id, back);
     }
 
-    /// Waits until all stand at one index, and compares what they hold there.
+    /// Waits until all nodes are at the same log index, and asserts that their state digests match.
     async fn digests_agree(&self) {
         let digests = || -> Vec<_> {
             let statuses = self.nodes.values().map(|node| node.replica().status());
@@ -60,7 +60,7 @@ impl Cluster {
         }
     }
 
-    /// Creates keys at whichever of these leads, until it is told to end.
+    /// Starts a background task that keeps creating keys on whichever of `nodes` is the leader.
     fn load(&self, nodes: &[u64]) -> Load {
         let (end, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let clone = |node: &Node| (node.handles.clone(), node.keys.clone());
@@ -133,7 +133,8 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
         .unwrap();
     cluster.until("another leads", |cluster| cluster.nodes[&2].is_leader()).await;
 
-    // Mixed: two could, one can not, and all take part.
+    // Two members support the newer state format and one does not. The cluster must keep working on
+    // the old format.
     let load = cluster.load(&[2, 3]);
     load.more(20).await;
     let kit = DropKit { id: model_types::KitId([1; 16]) };
@@ -141,7 +142,7 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     let early =
         cluster.leader().handles.system.commit(UncheckedChange(kit), until).await.unwrap_err();
     assert!(early.to_string().contains("needs format 2"), "{early}");
-    // Longer than the leader takes to ask.
+    // Wait longer than the leader's interval for polling the supported formats.
     tokio::time::sleep(Duration::from_millis(1_200)).await;
     assert_eq!([1, 2, 3].map(|node| cluster.format(node)), [1, 1, 1]);
     load.end().await;
@@ -160,7 +161,7 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     cluster.until("the first takes part", |cluster| cluster.at_rest(3)).await;
     cluster.digests_agree().await;
 
-    // There is no way back, and no way in, for who does not read it.
+    // After the switch, a node limited to the old state format can neither join nor restart.
     let old = Newcomer { format_max: 1, ..newcomer("n4", &listener().await) };
     let slot = open_slot(cluster.dir.path(), "n4");
     let addresses = [cluster.leader().handles.local.node().peer_address.clone()];
@@ -181,7 +182,8 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     let config = raft_store::Config { segment_bytes: 1 << 20, format_max: 1, ..config };
     let roster = Arc::new(Roster::new(NodeId(1), pinned, vec![]));
     let refused = Replica::open(config, peers, roster).await.map(drop).unwrap_err();
-    // By what its state says, or by the switch in its log when the state is behind that.
+    // The node detects the newer format in its state, or in its log if the state has not applied
+    // the switch.
     assert!(refused.to_string().contains("reads up to format 1"), "{refused}");
     cluster.stop().await;
 }

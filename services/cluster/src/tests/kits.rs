@@ -1,4 +1,4 @@
-//! Recovery kits: every epoch is wrapped to them, and they bring it back.
+//! Tests that every KEK is wrapped to the recovery kits, and that a kit can recover it.
 
 use crypto::kit::KitPrivate;
 use model::{Kit, PinKit};
@@ -26,7 +26,8 @@ impl Cluster {
             .map(drop)
     }
 
-    /// The active epoch is wrapped to this kit, and everything is at rest under it.
+    /// Waits until the active KEK is wrapped to this recovery kit and the KEK rotation has
+    /// finished.
     async fn until_escrowed(&self, kit: &KitPrivate, voters: usize) {
         let id = KitId(kit.id());
         self.until("the active epoch is escrowed", |cluster| {
@@ -71,7 +72,7 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     let [summary] = &status.kits[..] else { panic!("{:?}", status.kits) };
     assert_eq!((summary.name.as_str(), summary.escrowed), ("offsite", true));
 
-    // A drill, and a slot that never saw the cluster.
+    // Run a recovery drill, then recover the KEK into an HSM that was never part of the cluster.
     let [escrowed] = &cluster.escrow(&kit).await[..] else { panic!("one epoch is in use") };
     kit.check(&escrowed.share, &escrowed.kek.0, &escrowed.canary).unwrap();
     let slot = open_slot(cluster.dir.path(), "spare");
@@ -88,7 +89,7 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     wrapping::unwrap(&slot, &key.0, &wrapped).await.expect("the key opens");
     slot.close().await;
 
-    // Whatever makes an epoch wraps it to the kit, too.
+    // Every new KEK is also wrapped to the recovery kit, whether a join or a rotation created it.
     let before = escrowed.epoch;
     cluster.admit("n3").await;
     cluster.until_escrowed(&kit, 3).await;
@@ -98,7 +99,7 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     assert!(escrowed.epoch > before);
     kit.check(&escrowed.share, &escrowed.kek.0, &escrowed.canary).unwrap();
 
-    // A dropped kit opens nothing that is made from here on.
+    // A removed recovery kit cannot unwrap any later KEK.
     let other = KitPrivate::generate().unwrap();
     cluster.pin(&other, "onsite").await.unwrap();
     cluster.until_escrowed(&other, 3).await;
@@ -151,7 +152,8 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
         .await;
     assert!(matches!(pinned, Err(Error::Invalid(_))), "{pinned:?}");
 
-    // Somebody who can write into the log plants one; and one that is signed but no RSA key.
+    // Write two invalid kits directly to the Raft log: one unsigned, and one signed but without a
+    // valid RSA key.
     let until = Instant::now() + PATIENCE;
     let signed = |key: &OperatorKey, bytes: &[u8]| trust::Signature {
         by: key.public().0,

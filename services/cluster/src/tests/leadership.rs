@@ -1,4 +1,4 @@
-//! Leaders whose slot dies, and who takes over.
+//! Tests leadership transfer when the leader's HSM fails.
 
 use futures_util::FutureExt;
 
@@ -19,7 +19,7 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
         .await;
     cluster.decrypts("k", &ciphertext).await.unwrap();
 
-    // A cordoned node leads no more, though its slot is well.
+    // A cordoned leader hands over even though its HSM is healthy.
     let second = cluster.leader().node_id();
     cluster
         .leader()
@@ -35,7 +35,8 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
         .await;
     cluster.decrypts("k", &ciphertext).await.unwrap();
 
-    // With the last slot gone, somebody still takes care: revoking needs no HSM.
+    // With all HSMs unplugged, the cluster still has a leader and can disable keys, which needs no
+    // HSM.
     let third = cluster.leader().node_id();
     cluster.pull(second);
     cluster.pull(third);
@@ -53,7 +54,7 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
         .await
         .unwrap();
 
-    // It ends by itself.
+    // Normal service resumes automatically once the HSMs are back.
     cluster.put_back(second);
     cluster.put_back(third);
     cluster
@@ -71,7 +72,7 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
     cluster.stop().await;
 }
 
-/// The worst of a sick rack: both have no slot, no connection, and the leader dies.
+/// Worst case: both followers have lost their HSMs and their connections when the leader dies.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_without_slots_reach_each_other_and_one_takes_care() {
     let mut cluster = Cluster::of_three().await;
@@ -106,7 +107,8 @@ async fn members_without_slots_reach_each_other_and_one_takes_care() {
     cluster.stop().await;
 }
 
-/// A backlog that was never taken back would hold every batch that follows another closely.
+/// A cancelled operation must release its place in the backlog, or it would delay later commit
+/// batches.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_costly_use_that_is_cancelled_holds_up_no_batch() {
     let cluster = Cluster::of_three().await;

@@ -1,8 +1,8 @@
-//! Members that are told to end, and leaders that are gone.
+//! Tests of draining members and of losing the leader.
 
 use super::*;
 
-/// What a node says that may not end yet.
+/// Returns the reason why a drain is blocked.
 fn why(told: Result<(), Waits>) -> String {
     told.unwrap_err().why.expect("it says why")
 }
@@ -18,13 +18,14 @@ impl Cluster {
         others.try_into().expect("three nodes")
     }
 
-    /// Ends a node without handing anything over.
+    /// Stops a node without draining it or transferring leadership.
     async fn vanish(&mut self, node: u64) {
         self.nodes.remove(&node).expect("it runs").stop().await;
     }
 }
 
-/// Both that are left are unfit, and were told who leads by somebody who is gone.
+/// Both surviving nodes have failed HSMs and still regard the dead node as the leader. One of them
+/// must campaign anyway.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
     let mut cluster = Cluster::of_three().await;
@@ -53,7 +54,8 @@ async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
     cluster.stop().await;
 }
 
-/// Without its slot a node proves its identity to nobody.
+/// Followers connect to each other in advance, because a node cannot use its identity key once its
+/// HSM fails.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_hold_a_connection_before_they_need_it() {
     let mut cluster = Cluster::of_three().await;
@@ -89,14 +91,14 @@ async fn followers_hold_a_connection_before_they_need_it() {
     cluster.stop().await;
 }
 
-/// A majority votes, and tells nobody the time.
+/// Disabling a key must work when a majority takes part in Raft but does not answer clock queries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revocation_does_not_wait_for_clocks() {
     let cluster = Cluster::of_three().await;
     cluster.create_key("k").await;
     for node in cluster.nodes.values() {
         node.is_deaf.store(true, Ordering::Relaxed);
-        // As if there had been no leader for two minutes.
+        // Advance the clocks as if there had been no leader for two minutes.
         node.clock.0.store(120_000, Ordering::Relaxed);
     }
     cluster
@@ -139,7 +141,8 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     let told = cluster.leader().condition.warnings().lines().join("\n");
     assert!(told.contains("s ahead of the others"), "{told}");
 
-    // Only one: it may lead before a second could be uncordoned here.
+    // Uncordon only one node. It may become the leader before a second request reaches the old
+    // leader.
     cluster
         .leader()
         .members
@@ -168,7 +171,7 @@ async fn of_two_that_are_told_to_end_at_once_one_goes() {
     assert!(one.is_ok() != other.is_ok(), "{one:?}, {other:?}");
     let gone = if one.is_ok() { a } else { b };
     let why = why(one.and(other));
-    assert!(why.contains(&format!("n{gone} was let go")), "{why}");
+    assert!(why.contains(&format!("n{gone} was allowed to stop")), "{why}");
     assert!(!cluster.node(gone).condition.is_ready() && cluster.node(gone).condition.can_serve());
     assert_eq!(cluster.node(gone).leaving.leave().await, Ok(()), "it may be told again");
     cluster.stop().await;
@@ -179,9 +182,10 @@ async fn who_was_let_go_is_known_to_the_next_leader() {
     let cluster = Cluster::of_three().await;
     let ([gone, last], first) = (cluster.followers(), cluster.leader().node_id().0);
     assert_eq!(cluster.node(gone).leaving.leave().await, Ok(()));
-    // It hands over before it asks: to a node that let nobody go.
+    // The leader hands over before it requests its own drain, so the decision falls to a new leader
+    // that did not grant the first drain.
     let why = why(cluster.node(first).leaving.leave().await);
-    assert!(why.contains(&format!("n{gone} was let go")), "{why}");
+    assert!(why.contains(&format!("n{gone} was allowed to stop")), "{why}");
     assert!(cluster.node(last).is_leader());
     let shown = cluster
         .node(last)

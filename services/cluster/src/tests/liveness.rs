@@ -1,24 +1,27 @@
-//! A majority that can talk always has a leader, whatever links are cut and whatever slots are away.
+//! Tests that a connected majority always elects a leader, under any combination of cut links and
+//! failed HSMs.
 
 use super::*;
 
-/// Long enough for a busy machine; the proof `outside` asks for the true bound.
+/// The default time limit for a revocation, generous enough for a busy machine. The full-size run
+/// sets a strict one through `LIVENESS_BOUND_MS`.
 const BOUND_MS: u64 = 12_000;
 
-/// Which links are cut, and whose slots are away.
+/// The faults to inject: cut network links and unplugged HSMs.
 #[derive(Clone, Debug, Default)]
 struct Trouble {
     cut: BTreeSet<(NodeId, NodeId)>,
-    /// Whether calls over these get no answer; else they fail at once.
+    /// Whether calls over a cut link hang instead of failing immediately.
     is_silent: bool,
     away: BTreeSet<NodeId>,
 }
 
-/// Splitmix64: each seed is another sequence, the same everywhere.
+/// A `SplitMix64` random number generator, so that a seed gives the same sequence on every
+/// platform.
 struct Dice(u64);
 
 impl Dice {
-    /// True once in `of` times.
+    /// Returns `true` with a probability of 1 in `of`.
     fn one_in(&mut self, of: u64) -> bool {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -35,7 +38,7 @@ impl Trouble {
         Self { cut, is_silent: dice.one_in(2), away }
     }
 
-    /// Whether a majority can talk, each with each.
+    /// Returns whether some majority of the nodes is still fully connected.
     fn leaves_a_majority(&self, nodes: &[NodeId]) -> bool {
         (0..1_u32 << nodes.len()).any(|set| {
             let set: Vec<_> = (0..nodes.len()).filter(|at| set & (1 << at) != 0).collect();
@@ -69,7 +72,8 @@ impl Cluster {
         }
     }
 
-    /// A node, and the keys that it may prove.
+    /// Returns the public keys that a node may authenticate with: its identity key and its delegate
+    /// key.
     fn keys_of(&self, node: NodeId) -> (NodeId, Vec<Vec<u8>>) {
         let roster = &self.nodes[&node.0].roster;
         let identity = roster.peer(node).unwrap().statement.identity;
@@ -77,7 +81,8 @@ impl Cluster {
         (node, delegate.into_iter().chain([identity]).collect())
     }
 
-    /// Until some leader has disabled the key, or enabled it again.
+    /// Retries until a leader has disabled or re-enabled the test key, and returns how long that
+    /// took.
     async fn revoke(&self, disable: bool, bound: Duration) -> Result<Duration, Error> {
         let (action, step) = if disable {
             (Action::DisableKey, model::Step::Disable)
@@ -105,7 +110,7 @@ impl Cluster {
     }
 }
 
-/// How often a majority could talk, and how long the longest of them took to revoke.
+/// The number of cases with a connected majority, and the slowest key revocation among them.
 #[derive(Default)]
 struct Tried {
     revocations: u64,

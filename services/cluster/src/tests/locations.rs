@@ -1,4 +1,4 @@
-//! Members that move, and copies of them.
+//! Tests of members that change their address, and of cloned members.
 
 use super::*;
 
@@ -12,13 +12,15 @@ async fn copies_of_all_members_stop_nothing() {
     copies_stand_aside(3).await;
 }
 
-/// The leader is copied last.
+/// Starts clones of `count` members, followers first, and asserts that every clone withdraws from
+/// Raft.
 async fn copies_stand_aside(count: usize) {
     let cluster = Cluster::of_three().await;
     let mut copies = Vec::new();
     for it in cluster.leader_first().into_iter().rev().take(count) {
         let original = cluster.nodes[&it.0].to_start_again();
-        // A copy that two members contradict does not start.
+        // Retry if the clone refuses to start, which happens when two members report that its data
+        // is out of date.
         copies.push(loop {
             let elsewhere = tempfile::tempdir().unwrap();
             let name = &original.me.name;
@@ -55,7 +57,7 @@ async fn a_member_that_says_a_wrong_address_stays_where_it_is() {
     let [leader, _, it] = cluster.leader_first();
     let mut stopped = cluster.stop_node(it).await;
     let listens = stopped.me.peer_address.clone();
-    // Nothing listens there.
+    // Advertise an address on which nothing is listening.
     stopped.me.peer_address = "127.0.0.1:1".into();
     cluster.start_again(&stopped, &listens).await;
     cluster
@@ -69,7 +71,8 @@ async fn a_member_that_says_a_wrong_address_stays_where_it_is() {
     cluster.stop().await;
 }
 
-/// Only the one that stayed can lead, and the log that says where the other one is now needs a leader.
+/// Only the node that did not move can win the election, and it needs the moved node's vote. It
+/// must therefore learn the new address without a commit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_moved_is_found_without_a_leader() {
     let mut cluster = Cluster::of_three().await;

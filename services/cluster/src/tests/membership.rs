@@ -1,4 +1,4 @@
-//! Nodes that join, leave, and come back.
+//! Tests of nodes joining, leaving and returning.
 
 use super::*;
 
@@ -154,7 +154,8 @@ async fn a_node_that_was_away_is_met_by_a_leader_it_does_not_know() {
     cluster.stop().await;
 }
 
-/// It has its slot and its token, and lost what it voted for and acknowledged.
+/// The node still has its HSM and join token, but has lost its Raft votes and log, so it must not
+/// rejoin under its old ID.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_ran_before_does_not_come_back_with_an_empty_directory() {
     let cluster = Cluster::of_three().await;
@@ -169,7 +170,8 @@ async fn who_ran_before_does_not_come_back_with_an_empty_directory() {
     let again = join(&node.slot, ticket, &addresses, &me, deadline, |_| ()).await;
     let Err(JoinError::Refused(why)) = again else { panic!("{again:?}") };
     assert!(why.contains("used up"), "{why}");
-    // Told again under its key, a removal is remembered; under none, there is nothing to remove.
+    // Repeating the removal with the same idempotency key replays the result. Without the key, it
+    // fails with `NotFound`.
     let idempotency = Some(pipeline::IdempotencyKey { key: "k".into(), fingerprint: [1; 32] });
     let once = Invocation { idempotency, ..cluster.invocation(Action::RemoveNode) };
     let again = Invocation { operation: OperationId([7; 16]), ..once.clone() };

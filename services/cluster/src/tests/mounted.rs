@@ -1,28 +1,30 @@
-//! What answers on the wire of a node, as `node` mounts it.
+//! A test node's peer service. It routes requests as the `node` crate does, and can simulate
+//! network faults.
 
 use std::sync::Mutex;
 
 use super::*;
 
-/// What `node` mounts.
+/// Routes peer requests to Raft or the cluster services, subject to injected faults.
 pub(super) struct Mounted {
     pub(super) handler: Handler,
     pub(super) answering: Answering,
-    /// Whether it answers other members nothing but Raft.
+    /// If set, the node handles Raft traffic but rejects other RPCs from members.
     pub(super) is_deaf: Arc<AtomicBool>,
     pub(super) unheard: Arc<Unheard>,
 }
 
-/// For so long nothing comes over a link that loses everything; callers have given up by then.
+/// How long a call hangs on a link that drops all traffic. Callers time out before this.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// Members whose links to this node are cut, and the keys that they prove.
+/// The members whose links to this node are cut, with the public keys that identify them.
 #[derive(Default)]
 pub(super) struct Unheard {
     nodes: Mutex<BTreeMap<NodeId, Vec<Vec<u8>>>>,
-    /// Whether callers are left without an answer.
+    /// Whether calls over a cut link hang instead of failing immediately.
     is_silent: AtomicBool,
-    /// A call that waits holds the node's state open, which a start in the same process would take for damage.
+    /// Cancels hung calls at shutdown. They would keep the node's database open, which a restart in
+    /// the same process would report as corruption.
     pub(super) stopped: CancellationToken,
 }
 

@@ -1,4 +1,4 @@
-//! Where the members of a cluster reach one another.
+//! The network that connects a test cluster: loopback TCP or in-memory.
 
 use transport::testing::MemoryNetwork;
 
@@ -34,7 +34,7 @@ impl Network {
 }
 
 impl Cluster {
-    /// Starts all members again, without sockets.
+    /// Restarts all members on an in-memory network.
     pub(super) async fn move_into_memory(&mut self) {
         let nodes: Vec<_> = self.nodes.keys().copied().map(NodeId).collect();
         let mut stopped = Vec::new();
@@ -50,7 +50,7 @@ impl Cluster {
     }
 }
 
-/// Node 2 answers callers at `n2.test`.
+/// A fake API probe that derives the node ID from the host name, so `n2.test` is node 2.
 #[derive(Debug)]
 pub(super) struct ByName;
 

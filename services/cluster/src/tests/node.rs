@@ -1,4 +1,4 @@
-//! One member, put together as the program does it.
+//! A test node, assembled from the same components as the real server.
 
 use super::*;
 use crate::handles::Handles;
@@ -19,7 +19,7 @@ pub(super) struct Node {
     pub(super) unheard: Arc<Unheard>,
 }
 
-/// A node that can be started again, there or elsewhere.
+/// The data needed to restart a stopped node, at the same or a new address.
 pub(super) struct Stopped {
     pub(super) me: Newcomer,
     pub(super) id: NodeId,
@@ -29,7 +29,8 @@ pub(super) struct Stopped {
 }
 
 impl Stopped {
-    /// With the data and the token in this directory; at a new port it says that it is there.
+    /// Starts the node from the data and HSM token in `dir`. If `listen` has port 0, the node
+    /// advertises the new port.
     pub(super) async fn start(
         &self,
         dir: &Path,
@@ -80,7 +81,7 @@ pub(super) fn newcomer(name: &str, listener: &TcpListener) -> Newcomer {
     }
 }
 
-/// What `node` does between knowing who it is and serving, for the first time or again.
+/// Opens or creates the replica and starts a node's services, as the `node` crate does at startup.
 pub(super) async fn assemble(
     dir: PathBuf,
     slot: Slot,
@@ -95,7 +96,8 @@ pub(super) async fn assemble(
     let identity = SlotIdentity::new(slot.clone(), spki).of_member(roster.clone());
     let peers = network.peers(identity, roster.clone());
     let config = raft_store::Config::new(dir, id, cluster, roster.pinned().lineage);
-    // For the bound on elections at other times than those of a local network.
+    // `LIVENESS_SLOWER` multiplies the Raft timeouts, to test election times with settings for
+    // slower networks.
     let slower: u32 =
         std::env::var("LIVENESS_SLOWER").map_or(1, |it| it.parse().expect("a number"));
     let [heartbeat, election_min, election_max] =
@@ -181,7 +183,7 @@ pub(super) async fn assemble(
     })
 }
 
-/// The system's clock and randomness, with the clock moved on by some milliseconds.
+/// The system clock, advanced by an adjustable number of milliseconds, and the system RNG.
 #[derive(Debug, Default)]
 pub(super) struct Moved(pub(super) AtomicU64);
 

@@ -1,4 +1,4 @@
-//! The operators hand over, and everybody follows: members, joiners, and a node that was away.
+//! Tests that members and joining nodes follow a rotation of the operator keys.
 
 use crypto::sign::OPERATORS;
 use trust::signature::MEMBER;
@@ -60,7 +60,7 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
     let [a, b, c]: [OperatorKey; 3] = std::array::from_fn(|_| OperatorKey::generate().unwrap());
     let statement = cluster.statement(set(&[&a, &b, &c], 2)).await;
 
-    // Each new operator has to prove its key, and the one before has to sign.
+    // The rotation needs signatures from the current operator and from every new one.
     for signers in [&[&a, &b, &c][..], &[&first, &a, &b], &[&first]] {
         let refused = cluster.hand_over(&statement, signers).await;
         assert!(
@@ -75,7 +75,7 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
     cluster.hand_over(&statement, &[&first, &a, &b, &c]).await.unwrap();
     cluster.until("both follow", |cluster| cluster.pinned_number() == [1, 1]).await;
 
-    // The old key signs nothing new, whatever a state says; what it signed before stays good.
+    // The old operator key's existing signatures stay valid, but it cannot sign for new members.
     let leader = cluster.leader();
     let pinned = leader.roster.pinned();
     let members = leader.replica().read(|view| view::members(view)).unwrap();
@@ -86,7 +86,8 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
         signed::member(&Statement { lineage: pinned.lineage, ..signed::statement(9) }, &[&first]);
     assert!(late.verified(&pinned).is_err());
 
-    // A joiner whose token is of before follows the link; one whose token is of now begins there.
+    // Join tokens from before and after the operator rotation must both lead to the new operator
+    // keys.
     for (name, token) in [("n3", old_token), ("n4", cluster.join_token().await)] {
         let slot = open_slot(cluster.dir.path(), name);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,9 +1,9 @@
-//! Members that somebody wrote into the log.
+//! Tests with forged member records written directly to the Raft log.
 
 use super::*;
 
-/// Somebody who can write into the log plants members of their own. The log takes them, as it takes
-/// everything that is well formed; no node believes them.
+/// An attacker with write access to the Raft log adds forged members. The state machine accepts any
+/// well-formed record, but no node may trust them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
     let cluster = Cluster::of_three().await;
@@ -29,7 +29,7 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
         }
         planted.push((name, node, slot, me, listener));
     }
-    // A KEK made after that is wrapped to whoever is believed.
+    // A new KEK must be wrapped only to members with valid operator signatures.
     let epoch = cluster
         .leader()
         .kek
@@ -38,8 +38,8 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
         .unwrap()
         .value
         .epoch;
-    // It does not become active: the planted count as voters that never acknowledge it. Who writes the
-    // log can stop the service, and learns no key.
+    // The new KEK never becomes active, because the forged voters never acknowledge it. Write
+    // access to the log allows denial of service, but reveals no keys.
     let three = BTreeSet::from([NodeId(1), NodeId(2), NodeId(3)]);
     let distributed = |cluster: &Cluster| {
         cluster.nodes.values().all(|node| {
@@ -98,12 +98,12 @@ enum Forgery {
     Unsigned,
     ForeignKey,
     FlippedSignature,
-    /// The operators signed, but for other keys.
+    /// The operator signature is genuine, but covers a different enrolment key.
     SwappedEnrolment,
 }
 
 impl Cluster {
-    /// Writes a member past all checks of the one.
+    /// Commits a forged member record directly, bypassing the leader's signature checks.
     async fn plant(&self, slot: &Slot, me: &Newcomer, forgery: Forgery) -> NodeId {
         let until = Instant::now() + PATIENCE;
         let text = self.join_token().await;

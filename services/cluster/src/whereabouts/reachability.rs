@@ -7,9 +7,11 @@ use std::time::Duration;
 use model_types::NodeId;
 use tokio::time::Instant;
 
-/// After a start, caches may still resolve this node's name to its previous address.
+/// How long to suppress warnings after startup, while DNS caches may still resolve this node's name
+/// to its previous address.
 const DNS_GRACE: Duration = Duration::from_mins(1);
-/// Members report every few seconds. An older report is from a member that has stopped.
+/// How long a member's failure report stays valid. Members report every few seconds, so an older
+/// report is from one that has stopped.
 const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 
 #[derive(Debug)]
@@ -39,7 +41,8 @@ impl Reachability {
         }
     }
 
-    /// Does not depend on the order of the reports, because every change of the text is logged.
+    /// Returns a warning if a member cannot reach this node. The text is independent of the order
+    /// of reports, because each change is logged.
     pub(super) fn warning(&self) -> Option<String> {
         let (member, _) = self.failures.iter().find(|(_, at)| at.elapsed() < REPORT_LIFETIME)?;
         Some(format!("node {member} does not reach this node at {}", self.address))

@@ -32,7 +32,7 @@ fn epoch(number: u32, state: EpochState, shares: &[u64], acknowledged: &[u64]) -
     }
 }
 
-/// A leader of three, at rest.
+/// Returns the state seen by the leader of a three-node cluster with no pending work.
 fn at_rest() -> Facts {
     let statements: BTreeMap<_, _> = (1..=3).map(|node| (NodeId(node), statement(node))).collect();
     Facts {
@@ -74,7 +74,7 @@ fn at_rest() -> Facts {
     }
 }
 
-/// The slots of the cluster before held the KEKs up to this epoch.
+/// Builds the record of a restore from a cluster whose HSMs held the KEK epochs up to `latest`.
 fn succeeded(latest: u32, finished: bool) -> Succession {
     let finished_at = finished.then_some(Time(2));
     Succession {
@@ -92,7 +92,7 @@ fn succeeded(latest: u32, finished: bool) -> Succession {
 
 const DAY: u64 = 24 * 3_600_000;
 
-/// A slot is in other hands; every epoch up to this one was in it.
+/// Marks `node`'s HSM as lost while it held the KEK epochs up to `latest`.
 fn lost(facts: &mut Facts, node: u64, latest: u32, finished: bool) {
     let finished_at = finished.then_some(Time(2));
     facts.exposures.push(Exposure {
