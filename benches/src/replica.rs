@@ -64,7 +64,8 @@ impl Meeting {
                 Err(_) => sleep(Duration::from_millis(20)).await,
             }
         };
-        let (_, spki): (String, Vec<u8>) = serde_json::from_slice(&card).expect("the discovery file is valid");
+        let (_, spki): (String, Vec<u8>) =
+            serde_json::from_slice(&card).expect("the discovery file is valid");
         self.roster.admit(node, &spki);
     }
 }

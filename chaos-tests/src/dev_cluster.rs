@@ -5,11 +5,11 @@
 
 pub mod released;
 
+mod archive;
 mod node;
-mod plan;
+mod options;
 mod ports;
 mod process;
-mod stored;
 mod template;
 
 use std::fs;
@@ -24,17 +24,17 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 use wire::{ClusterStatus, Health, Minting, Phase, Policy, PutPolicy, Role};
 
+pub use self::archive::{Stored, pack};
 pub(crate) use self::node::NodeDescription;
 use self::node::POLL;
 pub use self::node::{Node, SoftHsm};
-pub use self::plan::{Hsm, Plan, Wire};
+pub use self::options::{Hsm, Plan, Wire};
 use self::ports::Ports;
 pub use self::ports::reserve_address;
 pub use self::process::binary;
 use self::process::show_end;
 pub(crate) use self::process::signal;
 pub(crate) use self::process::spawn;
-pub use self::stored::{Stored, pack};
 use crate::proxy::PeerWire;
 pub use rustix::process::Signal;
 

@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::dev_cluster::DevCluster;
-use crate::newcomer::{run_within, said};
+use crate::joining_node::{run_within, said};
 
 /// The timeout for one tool run. It is long because Go first compiles its library.
 const TOUR_MAX: Duration = Duration::from_mins(20);

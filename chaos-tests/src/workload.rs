@@ -2,9 +2,9 @@
 //!
 //! An individual [`Caller`] can record into the same history as a background [`Load`].
 
-mod board;
+mod acknowledged;
 mod caller;
-mod ledger;
+mod key_pool;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use self::board::Board;
+pub use self::acknowledged::{Ledger, Value};
 pub use self::caller::{Called, Caller};
-pub use self::ledger::{Ledger, Value};
+use self::key_pool::Board;
 use crate::history::{Action, Outcome, Recorder};
 use crate::random::Random;
 

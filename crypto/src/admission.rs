@@ -68,7 +68,8 @@ impl OperatorsFile {
             match name {
                 "threshold" => {
                     let number = value.parse().ok().filter(|number| *number > 0);
-                    threshold = Some(number.ok_or(wrong("the threshold must be a number of at least 1"))?);
+                    threshold =
+                        Some(number.ok_or(wrong("the threshold must be a number of at least 1"))?);
                 }
                 "operator" => operators.push(key(value).map_err(wrong)?),
                 _ => return Err(wrong("`threshold = N` or `operator = KEY` is expected")),
@@ -182,7 +183,10 @@ mod tests {
             (String::new(), "a line `operator = KEY` is missing"),
             (format!("operator = {operator}"), "the line `threshold = N` is missing"),
             ("\nthreshold = 0".into(), "line 2: the threshold must be a number of at least 1"),
-            ("operator = 12".into(), "line 1: an operator's public key must have 64 hexadecimal digits"),
+            (
+                "operator = 12".into(),
+                "line 1: an operator's public key must have 64 hexadecimal digits",
+            ),
             ("-----BEGIN PRIVATE KEY-----".into(), "line 1: `name = value` is expected"),
         ] {
             assert_eq!(OperatorsFile::parse(&text).unwrap_err().to_string(), why, "{text}");

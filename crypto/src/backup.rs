@@ -36,7 +36,9 @@ pub enum RecipientError {
     /// A private key was given. The error message must not echo it.
     #[error("a recipient must be a public key, but this is a private key")]
     Private,
-    #[error("a recipient must be `age1` and 58 characters, or a raw X25519 key of 32 bytes in base64")]
+    #[error(
+        "a recipient must be `age1` and 58 characters, or a raw X25519 key of 32 bytes in base64"
+    )]
     Malformed,
     #[error("its checksum does not match: a character is wrong or missing")]
     Checksum,

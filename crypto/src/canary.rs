@@ -4,7 +4,7 @@
 //! The format is `iv 12 or 16 | ciphertext | tag 16`, using AES-256-GCM with the KEK's ID in the
 //! AAD.
 
-use crate::{CryptographicFailure, Sealed, SecretBytes, gcm};
+use crate::{CryptographicFailure, Sealed, SecretBytes, cipher::gcm};
 
 const BYTES: &[u8; 32] = b"strongroom kek canary, version 1";
 

@@ -9,9 +9,9 @@
 //! is safe for only `Algorithm::messages_max` messages per key version, and the calling code must
 //! enforce that.
 
-use crate::detached::TAG;
-pub(crate) use crate::suite::HEADER;
-pub use crate::suite::Suite;
+use crate::cipher::detached::TAG;
+pub(crate) use crate::cipher::suite::HEADER;
+pub use crate::cipher::suite::Suite;
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
 const FORMAT: u8 = 1;

@@ -15,9 +15,9 @@ mod mldsa;
 mod mlkem;
 mod pkcs8;
 mod public;
-mod public_use;
+mod public_operations;
 mod rsa;
-mod signed;
+mod signing_input;
 mod symmetric;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -33,7 +33,7 @@ use model_types::{Algorithm, Encoding, Family, Scheme};
 use self::common::{DAMAGED, row, secret};
 pub(crate) use self::identifier::identifier;
 pub use self::public::{PublicKey, spki_of_pem};
-pub use self::signed::Signed;
+pub use self::signing_input::Signed;
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
 /// A symmetric or private key.

@@ -8,15 +8,16 @@
 //! A machine that combines M shares temporarily holds the key to every KEK wrapped to the kit.
 
 mod label;
+pub(crate) mod shamir;
 mod share;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
-use crate::shamir::{self, Point};
+use crate::kit::shamir::{self, Point};
 use crate::share::{self as kek_share, PrivateKey};
-use crate::{CryptoError, CryptographicFailure, SecretBytes, canary, gcm};
+use crate::{CryptoError, CryptographicFailure, SecretBytes, canary, cipher::gcm};
 use share::SECRET;
 
 pub use label::{KitError, Label, SHARES_MAX};

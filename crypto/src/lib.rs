@@ -6,37 +6,32 @@ pub mod admission;
 pub mod backup;
 pub mod between_members;
 pub mod canary;
-mod der;
-mod detached;
+mod cipher;
 pub mod digest;
+mod encoding;
 pub mod envelope;
-mod gcm;
-pub mod installation;
 pub mod key;
 pub mod kit;
+mod locked_memory;
 pub mod note;
-mod pem;
 mod random;
 pub mod seal;
 pub mod secret;
-mod shamir;
 pub mod share;
+pub mod shared_secret;
 pub mod sign;
 pub mod signed;
 pub mod stream;
-mod suite;
 pub mod tag;
-mod vault;
 pub mod wrapped;
 pub mod x509;
-mod xaes;
 
+pub use cipher::gcm::{Aes256Gcm16, Sealed};
 pub use digest::sha256;
 pub use envelope::{Header, Suite, decrypt, encrypt};
-pub use gcm::{Aes256Gcm16, Sealed};
+pub use locked_memory::Vault;
 pub use random::random;
 pub use secret::SecretBytes;
-pub use vault::Vault;
 
 /// Decryption or verification failed, for example because of a wrong key, wrong AAD or corrupt
 /// data.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use crate::vault::{Kept, Vault};
+use crate::locked_memory::{Kept, Vault};
 
 /// Secret bytes that are zeroized on drop. They live on the heap or in locked memory ([`Vault`]),
 /// so moves leave no copies.

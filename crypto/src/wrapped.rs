@@ -19,7 +19,7 @@
 //! record fails to decrypt. This module only encodes and parses; the HSM does the encryption.
 //! Lengths are validated here first, because some HSMs accept an empty IV.
 
-use crate::gcm::IVS;
+use crate::cipher::gcm::IVS;
 use crate::{CryptoError, CryptographicFailure, Sealed};
 
 const MAGIC: &[u8; 2] = b"KW";

@@ -17,9 +17,9 @@ use x509_parser::time::ASN1Time;
 pub use self::chain::Chain;
 pub use self::error::X509Error;
 pub use self::subject::Subject;
-use crate::der::{self, constructed, element, sequence};
+use crate::encoding::der::{self, constructed, element, sequence};
 use crate::key::{Key, Signed, identifier};
-use crate::{CryptoError, pem};
+use crate::{CryptoError, encoding::pem};
 
 const CERTIFICATE: &str = "CERTIFICATE";
 const TRUE: &[u8] = &[der::BOOLEAN, 1, 0xff];

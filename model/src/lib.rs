@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 mod access;
+mod audit;
 mod authority;
 mod cluster;
 mod exposures;
@@ -20,16 +21,16 @@ mod kits;
 mod machine;
 mod members;
 mod namespaces;
+mod operations;
 mod policies;
 mod sinks;
 mod succession;
 #[cfg(test)]
 mod tests;
-mod trail;
-mod uses;
 mod witnesses;
 
 pub use access::*;
+pub use audit::*;
 pub use authority::*;
 pub use cluster::*;
 pub use exposures::*;
@@ -41,16 +42,16 @@ pub use kits::*;
 pub use machine::*;
 pub use members::*;
 pub use namespaces::*;
+pub use operations::*;
 pub use policies::*;
 pub use sinks::*;
 pub use succession::*;
-pub use trail::*;
-pub use uses::*;
 pub use witnesses::*;
 
 /// Read-only queries on a consistent view of the replicated state.
 pub mod view {
     pub use crate::access::view::*;
+    pub use crate::audit::view::*;
     pub use crate::authority::view::*;
     pub use crate::cluster::view::*;
     pub use crate::exposures::view::*;
@@ -62,24 +63,23 @@ pub mod view {
     pub use crate::kits::view::*;
     pub use crate::members::view::*;
     pub use crate::namespaces::view::*;
+    pub use crate::operations::view::{key_usage, last_uses, usage};
     pub use crate::policies::view::*;
     pub use crate::sinks::view::{sink, sinks};
     pub use crate::succession::view::*;
-    pub use crate::trail::view::*;
-    pub use crate::uses::view::{key_usage, last_uses, usage};
     pub use crate::witnesses::view::witnesses;
 }
 
 /// Builds the storage key of each kind of record.
 pub(crate) mod at {
-    pub(crate) use crate::access::place::*;
-    pub(crate) use crate::authority::place::*;
-    pub(crate) use crate::cluster::place::*;
-    pub(crate) use crate::joins::place::*;
-    pub(crate) use crate::kek::place::*;
-    pub(crate) use crate::keys::place::*;
-    pub(crate) use crate::kits::place::*;
-    pub(crate) use crate::machine::memory::place::*;
-    pub(crate) use crate::members::place::*;
-    pub(crate) use crate::trail::place::*;
+    pub(crate) use crate::access::record_keys::*;
+    pub(crate) use crate::audit::record_keys::*;
+    pub(crate) use crate::authority::record_keys::*;
+    pub(crate) use crate::cluster::record_keys::*;
+    pub(crate) use crate::joins::record_keys::*;
+    pub(crate) use crate::kek::record_keys::*;
+    pub(crate) use crate::keys::record_keys::*;
+    pub(crate) use crate::kits::record_keys::*;
+    pub(crate) use crate::machine::deduplication::place::*;
+    pub(crate) use crate::members::record_keys::*;
 }

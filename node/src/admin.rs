@@ -5,7 +5,7 @@
 
 pub(crate) mod base64;
 mod client;
-mod refused;
+mod error;
 mod server;
 mod socket_path;
 
@@ -17,7 +17,7 @@ use trust::Operators;
 use wire::{Bytes64, Span};
 
 pub(crate) use client::{AdminClient, AskError};
-pub(crate) use refused::Refused;
+pub(crate) use error::Refused;
 pub(crate) use server::{Admin, Ask, BELONGS, Stage, spawn};
 
 /// The phase of a node that has a member's data, but a different HSM than that member had.

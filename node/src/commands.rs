@@ -3,7 +3,6 @@
 
 mod archives;
 mod backup;
-mod census;
 mod dev;
 mod drain;
 mod drill;
@@ -12,6 +11,7 @@ mod health;
 mod hsm;
 mod init;
 mod join;
+mod key_counts;
 mod log_level;
 mod membership;
 mod recover;

@@ -270,7 +270,9 @@ impl Config {
         let mut section = reader.section(&mut root, "storage", false);
         let reserve = reader.defaulted(&mut section, "reserve", "512MiB", |text| {
             let enough = |bytes: &u64| *bytes >= RESERVE_MIN;
-            bytes(text).filter(enough).ok_or("must be a size of at least 256MiB, such as \"1GiB\"".into())
+            bytes(text)
+                .filter(enough)
+                .ok_or("must be a size of at least 256MiB, such as \"1GiB\"".into())
         });
         let scrub_interval = reader.defaulted(&mut section, "scrub_interval", "24h", |text| {
             let slow = |interval: &Duration| *interval >= SCRUB_MIN;

@@ -145,7 +145,8 @@ fn filter(level: &str) -> Result<EnvFilter, LoggingError> {
 /// Translates a filter directive that names a crate as releases 0.1 and 0.2 did.
 fn with_current_crate_name(directive: &str) -> String {
     let directive = directive.trim();
-    let (name, rest) = directive.split_at(directive.find([':', '=', '[']).unwrap_or(directive.len()));
+    let (name, rest) =
+        directive.split_at(directive.find([':', '=', '[']).unwrap_or(directive.len()));
     let name = match name {
         "access" => "access_service",
         "cluster" => "cluster_service",

@@ -1,29 +1,29 @@
 //! The server's lifecycle: open its resources, bootstrap or join a cluster, assemble the services,
 //! serve, and drain.
 
+mod admin_requests;
 mod api_probe;
-mod asked;
 mod assemble;
+mod auto_bootstrap;
 mod awaiting_pin;
-mod belong;
+mod bootstrap_files;
 mod certificate;
 mod descriptors;
 mod drain;
 mod failure;
-mod installation;
 mod joining;
 mod listeners;
+mod membership;
 mod metrics_listener;
 mod node;
 mod open;
+mod peer_router;
 mod recovery;
 mod seeds;
 mod serve;
 mod signals;
 mod stage;
-mod unattended;
 mod waiting;
-mod wire;
 
 use std::pin::pin;
 use std::process::ExitCode;
@@ -39,9 +39,9 @@ use crate::config::Config;
 use crate::environment;
 use crate::logging::{self, say_last};
 use assemble::assemble;
-use belong::belong;
 use drain::drain;
 use failure::Failure;
+use membership::belong;
 use node::Begin;
 use open::{Opened, open};
 use serve::{Stopped, serve, until_ended};

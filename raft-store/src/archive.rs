@@ -14,9 +14,9 @@ use merkle_log::{Hash, Subtree};
 use model::{AuditHead, Records};
 
 use crate::audit_files::AuditFiles;
-use crate::codec::{decode, encode};
-use crate::files::damaged;
 use crate::leaves::{Stretch, root_in};
+use crate::storage::codec::{decode, encode};
+use crate::storage::files::damaged;
 
 const MAGIC: [u8; 8] = *b"SRARCH\x00\x01";
 const STRETCH_MAX: u32 = 2 << 20;

@@ -12,12 +12,12 @@ use std::sync::Arc;
 use model_types::{ClusterId, Lineage};
 pub use wal::{Files, RealFiles};
 
-use crate::digest::SetKey;
-use crate::files::{BUFFER_BYTES, damaged};
-pub use crate::files::{Stream, Writer, publish};
-use crate::note::Note;
 use crate::snapshots::{Origin, SnapshotDirectory, SnapshotFile, SnapshotReader};
 use crate::state::{Generations, View};
+use crate::storage::digest::SetKey;
+use crate::storage::files::{BUFFER_BYTES, damaged};
+pub use crate::storage::files::{Stream, Writer, publish};
+use crate::storage::state_meta::Note;
 use crate::types::{LogId, index_of, term_of};
 
 /// The size of sled's cache during a test restore, which reads each record only once.

@@ -282,12 +282,10 @@ mod tests {
     #[test]
     fn a_burst_is_refused_before_it_is_measured() {
         let space = Arc::new(Fixed(AtomicU64::new(10_000)));
-        let budget = DiskBudget::new(Path::new("/"), space.clone(), 8_000).expect("free space is measured");
+        let budget =
+            DiskBudget::new(Path::new("/"), space.clone(), 8_000).expect("free space is measured");
         assert!(budget.admit_change(false, 501));
-        assert!(
-            !budget.admit_change(false, 1),
-            "write amplification may have used up the margin"
-        );
+        assert!(!budget.admit_change(false, 1), "write amplification may have used up the margin");
         assert!(budget.admit_change(true, 1_000), "a revocation may use the reserve");
         assert!(!budget.admit_change(true, 1), "half of the reserve is kept for the log");
         assert!(

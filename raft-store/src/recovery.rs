@@ -10,7 +10,7 @@
 mod compare;
 mod fetch;
 mod identity;
-mod others;
+mod peer_client;
 mod rebuild;
 mod report;
 
@@ -24,18 +24,18 @@ pub(crate) use self::compare::compare;
 pub(crate) use self::fetch::FetchError;
 pub(crate) use self::fetch::Fetcher;
 pub(crate) use self::identity::Identity;
-pub(crate) use self::others::OtherMembers;
+pub(crate) use self::peer_client::OtherMembers;
 pub(crate) use self::rebuild::{Fetch, no_peers};
 pub use self::report::{RecoveryPath, RecoveryReport};
 use crate::config::Config;
-use crate::digest::SetKey;
 use crate::error::OpenError;
 use crate::fatal::Fatal;
-use crate::files::{make_dir, read};
 use crate::leaves::{LeafStore, Surplus};
 use crate::metrics::{WAL_SYNC_SECONDS, WAL_SYNCS};
 use crate::snapshots::{Origin, SnapshotDirectory};
 use crate::state::{Generations, Loaded, Store, Unreadable, View};
+use crate::storage::digest::SetKey;
+use crate::storage::files::{make_dir, read};
 
 /// The open log, state and snapshots of a recovered replica.
 pub(crate) struct Opened {

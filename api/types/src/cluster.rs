@@ -1,5 +1,19 @@
 //! `/v1/cluster`: the status of the cluster, its leader and its snapshots.
 
+pub(crate) mod backup;
+pub(crate) mod bootstrap;
+pub(crate) mod ca;
+pub(crate) mod exposure;
+pub(crate) mod format;
+pub(crate) mod join;
+pub(crate) mod join_token;
+pub(crate) mod kek;
+pub(crate) mod node;
+pub(crate) mod operators;
+pub(crate) mod recovery_kit;
+pub(crate) mod settings;
+pub(crate) mod succession;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{

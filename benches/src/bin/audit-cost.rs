@@ -33,10 +33,13 @@ async fn main() -> ExitCode {
 }
 
 async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
-    let program =
-        std::env::var_os("STRONGROOM_UNAUDITED").expect("STRONGROOM_UNAUDITED must be set: run `cargo xtask prove audit-cost`");
+    let program = std::env::var_os("STRONGROOM_UNAUDITED")
+        .expect("STRONGROOM_UNAUDITED must be set: run `cargo xtask prove audit-cost`");
     let unaudited = start(program.into()).await;
-    assert!(unaudited.client().audit().await.is_err(), "the baseline build must not have an audit log");
+    assert!(
+        unaudited.client().audit().await.is_err(),
+        "the baseline build must not have an audit log"
+    );
     let (pair, rounds) = ([target(audited), target(&unaudited)], size("BENCH_ROUNDS", 1));
     let few = compare("64 callers", &pair, Pace::Closed, 64, rounds).await;
     let [sync_us, round_us] = ["wal_sync", "audit_commit"].map(|name| {
@@ -95,7 +98,8 @@ async fn flood(cluster: &DevCluster) -> Bar {
         .drive(&encrypt(&strangers), Pace::Open(20_000), 64, Duration::from_secs(seconds))
         .await;
     let query = [("principal", Some("stranger".into())), ("order", Some("oldest".into()))];
-    let mut leaves = cluster.client().audit_entries(&query).await.expect("the node responds").entries;
+    let mut leaves =
+        cluster.client().audit_entries(&query).await.expect("the node responds").entries;
     println!("FIGURE strangers: requests/s for {seconds} s = {:.0}", rate(&round));
     println!("FIGURE strangers: leaves of three nodes = {}", leaves.len());
     leaves.sort_by_key(|leaf| leaf.edge);

@@ -50,7 +50,11 @@ async fn main() {
     let (ours, etcd) = (DevCluster::start(&plan).await, Etcd::start().await);
     let (leader, etcd_leader) = (ours.leader().await, etcd.leader().expect("the value is present"));
     let device = |folder| fs::metadata(folder).expect("it is there").dev();
-    assert_eq!(device(ours.folder()), device(etcd.folder()), "both clusters must use the same disk");
+    assert_eq!(
+        device(ours.folder()),
+        device(etcd.folder()),
+        "both clusters must use the same disk"
+    );
 
     let (our_target, etcd_target) = (cluster::target(&ours), etcd.target());
     let creating = |target: Target| {
@@ -84,7 +88,11 @@ async fn main() {
     syncs.insert("create", all_syncs(&cluster::metrics(&ours), OUR_SYNCS) - before[0]);
     syncs.insert("etcd put", all_syncs(&etcd.metrics(), ETCD_SYNCS) - before[1]);
     assert_eq!(ours.leader().await, leader, "the leader changed, so the rounds are not comparable");
-    assert_eq!(etcd.leader(), Some(etcd_leader), "etcd's leader changed, so the rounds are not comparable");
+    assert_eq!(
+        etcd.leader(),
+        Some(etcd_leader),
+        "etcd's leader changed, so the rounds are not comparable"
+    );
 
     let answered = |kind: &str| {
         let rounds = seen.iter().filter(|(subject, _)| subject.starts_with(kind));
@@ -136,7 +144,11 @@ fn show(seen: &BTreeMap<&str, Vec<Round>>, subjects: &[&str]) {
 /// leader.
 async fn check(cluster: &DevCluster, leader: usize, acknowledged: u64) {
     let keys = cluster.client().all_keys(&ListKeys::default()).await.expect("a list");
-    assert_eq!(keys.len() as u64, acknowledged, "the key count differs from the acknowledged creates");
+    assert_eq!(
+        keys.len() as u64,
+        acknowledged,
+        "the key count differs from the acknowledged creates"
+    );
     cluster.lead((leader + 1) % 3).await;
     let client = cluster.client();
     for key in keys.iter().step_by((keys.len() / TRIED).max(1)).take(TRIED) {

@@ -87,7 +87,11 @@ async fn main() {
             rounds.entry(subject.clone()).or_default().push(round);
         }
     }
-    assert_eq!(three.leader().await, leader, "the leader changed, so the rounds are not comparable");
+    assert_eq!(
+        three.leader().await,
+        leader,
+        "the leader changed, so the rounds are not comparable"
+    );
     show(&rounds, &plan.iter().map(|(subject, ..)| subject.as_str()).collect::<Vec<_>>());
 }
 

@@ -13,7 +13,7 @@ use benches::cluster::size;
 use benches::report::Spread;
 use benches::token::{Blob, Subject, ask, ask_rate, open, put_kek, seal};
 use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
-use chaos_tests::newcomer::Home;
+use chaos_tests::joining_node::Home;
 use crypto::{Sealed, SecretBytes};
 use hsm::{KekId, Rewrap};
 use tokio::task::JoinSet;

@@ -12,7 +12,7 @@ use benches::cluster::size;
 use benches::report::Spread;
 use benches::token::{Blob, Subject, ask, ask_rate, open, put_kek};
 use chaos_tests::dev_cluster::Hsm;
-use chaos_tests::newcomer::Home;
+use chaos_tests::joining_node::Home;
 use crypto::SecretBytes;
 use crypto::wrapped;
 use model::{EpochState, KekEpoch, Traits, Wrapped};

@@ -47,7 +47,8 @@ fn bytes(request: &Request) -> Vec<u8> {
     for (name, value) in headers {
         write!(head, "{name}: {value}\r\n").expect("writing to a String cannot fail");
     }
-    write!(head, "content-length: {}\r\n\r\n", body.len()).expect("writing to a String cannot fail");
+    write!(head, "content-length: {}\r\n\r\n", body.len())
+        .expect("writing to a String cannot fail");
     let mut bytes = head.into_bytes();
     bytes.extend_from_slice(body);
     bytes

@@ -36,7 +36,11 @@ impl Connection {
         // gRPC puts its status in the trailers, or in the headers if the response has no body.
         let status = trailers.get("grpc-status").or(head.headers.get("grpc-status"));
         let good = head.status.is_success() && status.is_none_or(|status| status == "0");
-        assert!(good, "unexpected response: {head:?}, {trailers:?}, {}", String::from_utf8_lossy(&body));
+        assert!(
+            good,
+            "unexpected response: {head:?}, {trailers:?}, {}",
+            String::from_utf8_lossy(&body)
+        );
         body
     }
 }

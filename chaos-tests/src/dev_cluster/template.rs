@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use super::stored::pack;
+use super::archive::pack;
 use super::{DevCluster, Hsm, Plan, Ports, Stored, Wire, binary};
 
 impl DevCluster {

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use wire::{Bytes64, Ciphertext, Code, CreateKey, Decrypt, Encrypt, Key, KeyState, Plaintext};
 
-use super::ledger::Value;
+use super::acknowledged::Value;
 use crate::dev_cluster::DevCluster;
 use crate::history::{Action, Answer, Operation, Outcome, Phase, Recorder};
 use crate::random::Random;

@@ -1,5 +1,11 @@
 //! Helpers shared by the end-to-end tests: test sizes, polling, metrics and history checks.
 
+pub(crate) mod audit;
+pub(crate) mod callers;
+pub(crate) mod faulty_member;
+pub(crate) mod flood;
+pub(crate) mod keys;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -2,14 +2,14 @@
 //! witnesses.
 
 mod batch;
-mod copies;
 mod csv;
 mod export;
-mod extent;
+mod failover;
 mod filter;
 mod header;
 mod prune;
 mod replay;
+mod required_range;
 mod sinks;
 mod tiles;
 mod verify;
@@ -23,10 +23,10 @@ use client::{Client, Place, Request};
 use wire::{AuditEntries, AuditEntry, AuditStatus, Time};
 
 use self::batch::describe_keys;
-use self::copies::from_any;
-use crate::output::{facts, notice, or_dash, rows, write};
-use crate::page::Page;
-use crate::{Failure, Global, printable, tip, values};
+use self::failover::from_any;
+use crate::display::output::{facts, notice, or_dash, rows, write};
+use crate::display::page::Page;
+use crate::{Failure, Global, display::printable, display::tip, input::values};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {

@@ -14,10 +14,10 @@ use crypto::signed::{Signed, TOMBSTONES};
 use tokio::runtime::Handle;
 use wire::MakeBackup;
 
-use crate::file::transfer;
-use crate::output::notice;
-use crate::progress::progress;
-use crate::target::{STANDARD, Target};
+use crate::display::output::notice;
+use crate::display::progress::progress;
+use crate::display::target::{STANDARD, Target};
+use crate::operations::file::transfer;
 use crate::{Failure, Global, kit};
 
 #[derive(Args, Debug)]
@@ -157,7 +157,7 @@ fn keygen(out: &Path) -> Result<(), Failure> {
         "keep {} away from the cluster: it opens every backup for this public key",
         out.display()
     ));
-    crate::output::print(&identities.recipients()[0].to_string())
+    crate::display::output::print(&identities.recipients()[0].to_string())
 }
 
 async fn sign_tombstones(tombstones: Tombstones, global: &Global) -> Result<(), Failure> {

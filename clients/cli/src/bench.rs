@@ -20,8 +20,8 @@ use tokio::runtime::Builder as RuntimeBuilder;
 use tokio::time::{Instant, sleep_until};
 use wire::{Bytes64, CreateKey, Decrypt, Encrypt, PLAINTEXT_MAX, SecretBase64};
 
-use crate::output::facts;
-use crate::page::Page;
+use crate::display::output::facts;
+use crate::display::page::Page;
 use crate::{Failure, Global};
 
 #[derive(Args, Clone, Debug)]

@@ -11,8 +11,8 @@ use trust::signature::SETTINGS;
 use trust::{Loosening, SettingsStatement};
 use wire::{Bytes64, Code, Patch, SettingsPatch};
 
-use crate::output::notice;
-use crate::{Failure, kit, target};
+use crate::display::output::notice;
+use crate::{Failure, display::target, kit};
 
 /// How long signatures stay valid: one hour less than the cluster's maximum, to allow for clock
 /// skew.

@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::notice::notice;
+use crate::display::notice::notice;
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]

@@ -9,8 +9,8 @@ use client::{Builder, Client};
 use wire::{Code, Span, Time};
 use zeroize::Zeroizing;
 
-use crate::format::FormatParser;
-use crate::session::{Kept, Sessions};
+use crate::access::session::{Kept, Sessions};
+use crate::display::format::FormatParser;
 use crate::{Failure, Format};
 
 #[derive(Args, Clone)]

@@ -12,7 +12,7 @@ use clap_complete::Shell;
 
 use self::examples::EXAMPLES;
 use crate::Failure;
-use crate::output::print;
+use crate::display::output::print;
 
 /// Appends examples to each command's help, and hides the values of environment variables, which
 /// may be secret or very long.

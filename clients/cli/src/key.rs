@@ -17,7 +17,7 @@ use clap::Subcommand;
 
 use self::lifecycle::Step;
 use self::target::Target;
-use crate::output::notice;
+use crate::display::output::notice;
 use crate::{Failure, Global};
 
 #[derive(Debug, Subcommand)]

@@ -20,9 +20,9 @@ use serde::Serialize;
 use trust::KitStatement;
 use wire::{Bytes64, PinRecoveryKit, RecoveryKit, RecoveryKits};
 
+use crate::display::output::{confirm, facts, notice, or_dash, rows};
+use crate::display::page::{Page, Table};
 use crate::global::pem;
-use crate::output::{confirm, facts, notice, or_dash, rows};
-use crate::page::{Page, Table};
 use crate::{Failure, Global};
 
 pub use drill::Drill;
@@ -179,7 +179,8 @@ fn parse_operator_key(bytes: &[u8]) -> Result<OperatorKey, String> {
     let pem = files::pem::private_key(bytes).map_err(|why| why.to_string())?;
     OperatorKey::from_pem(&pem).map_err(|_| {
         "it must be an Ed25519 key in PKCS#8: create one with `openssl genpkey -algorithm \
-         ed25519 -out FILE`".into()
+         ed25519 -out FILE`"
+            .into()
     })
 }
 

@@ -9,65 +9,24 @@
 // `println!` and `eprintln!` panic on a closed pipe, but `| head` must not cause a failure.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
-mod agreement;
+mod access;
+mod admin;
 mod audit_log;
 pub mod backup;
-mod batches;
 mod bench;
-mod binding;
-mod brought;
-mod campaign;
 mod choice;
-mod ciphertext;
-mod cluster;
 pub mod consent;
-mod delivery;
-mod enrolment;
-mod explain;
+mod display;
 mod failure;
-mod file;
-mod format;
 mod global;
-mod grant;
 mod help;
-mod issuer;
-mod jwt;
-mod jwt_sign;
-mod kek;
+mod input;
 mod key;
 pub mod kit;
-mod login;
-mod machine;
-mod message;
-mod namespace;
-mod node;
-mod notice;
-mod operators;
-mod operators_pem;
-mod output;
-mod overview;
-mod page;
-mod policy;
-mod printable;
-mod progress;
-mod quorum;
-mod random;
-mod remains;
-mod removal;
-mod revocation;
-mod session;
-mod settings;
-mod signing;
-mod source;
+mod operations;
 mod status;
-mod survey;
-mod target;
 #[cfg(test)]
 mod testing;
-mod tip;
-mod token;
-mod values;
-mod wrapping;
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -77,13 +36,13 @@ use std::process::ExitCode;
 use clap::{Subcommand, ValueHint};
 use clap_complete::Shell;
 
+pub use display::format::Format;
+pub use display::notice::warn_if_unoptimized;
+pub use display::output::{facts, print};
+pub use display::progress::progress;
 pub use failure::{Failure, usage};
-pub use format::Format;
 pub use global::{Global, pem};
 pub use help::{completions, man_pages, with_examples, with_plain_usage};
-pub use notice::warn_if_unoptimized;
-pub use output::{facts, print};
-pub use progress::progress;
 pub use status::{LocalNode, Status};
 
 #[derive(Debug, Subcommand)]
@@ -96,86 +55,86 @@ pub enum Command {
     /// Encrypt a file or a pipe of any size
     ///
     /// Requires the policy action `make_data_key`, not `encrypt`.
-    Encrypt(file::Encrypt),
+    Encrypt(operations::file::Encrypt),
     /// Decrypt a file that `encrypt` wrote, or a ciphertext from the API
     ///
     /// Requires the policy action `decrypt`.
-    Decrypt(file::Decrypt),
+    Decrypt(operations::file::Decrypt),
     /// Re-encrypt ciphertexts or files under a key's primary version, or under another key
     ///
     /// Requires the policy actions `reencrypt_from` on the old key and `reencrypt_to` on the new
     /// one, or `decrypt` and `encrypt` if files get a new data key. Rewriting files also requires
     /// `show_key`, or `list_keys` without `--key`.
-    Reencrypt(campaign::Reencrypt),
+    Reencrypt(operations::reencrypt_files::Reencrypt),
     /// Generate a data key, and encrypt it under a key
-    DataKey(ciphertext::DataKey),
+    DataKey(operations::ciphertext::DataKey),
     /// Generate a key pair, and encrypt its private key under a key
-    DataKeyPair(agreement::DataKeyPair),
+    DataKeyPair(operations::agreement::DataKeyPair),
     /// Sign a file or a pipe
-    Sign(signing::Sign),
+    Sign(operations::signing::Sign),
     /// Verify a signature; exits with 2 if it is not valid
-    Verify(signing::Verify),
+    Verify(operations::signing::Verify),
     /// Create JSON Web Tokens
     #[command(subcommand)]
-    Jwt(jwt_sign::Command),
+    Jwt(operations::jwt_sign::Command),
     /// Compute the MAC of a file or a pipe
-    Mac(signing::Mac),
+    Mac(operations::signing::Mac),
     /// Verify a MAC; exits with 2 if it is not valid
-    VerifyMac(signing::VerifyMac),
+    VerifyMac(operations::signing::VerifyMac),
     /// Compute the digest of a file or a pipe
-    Hash(signing::Hash),
+    Hash(operations::signing::Hash),
     /// Compute a shared secret with another party's public key
-    Agree(agreement::Agree),
+    Agree(operations::agreement::Agree),
     /// Generate a shared secret and its KEM ciphertext
-    Encapsulate(agreement::Encapsulate),
+    Encapsulate(operations::agreement::Encapsulate),
     /// Recover a shared secret from its KEM ciphertext
-    Decapsulate(agreement::Decapsulate),
+    Decapsulate(operations::agreement::Decapsulate),
     /// Derive a key from a key and a context
-    Derive(agreement::Derive),
+    Derive(operations::agreement::Derive),
     /// Wrap key material, or a key of the cluster, under a key
-    Wrap(wrapping::Wrap),
+    Wrap(operations::wrapping::Wrap),
     /// Unwrap key material
-    Unwrap(wrapping::Unwrap),
+    Unwrap(operations::wrapping::Unwrap),
     /// Log in and save the session; uses a browser by default
-    Login(Box<login::Login>),
+    Login(Box<access::login::Login>),
     /// End the login session
     Logout,
     /// Show your identity and roles
     Whoami,
     /// Create, list, renew and revoke bearer tokens
     #[command(subcommand)]
-    Token(token::Command),
+    Token(access::token::Command),
     /// Grant and revoke the roles of users, groups and workloads
     #[command(subcommand)]
-    Binding(binding::Command),
+    Binding(access::binding::Command),
     /// Manage Cedar access policies
     #[command(subcommand)]
-    Policy(policy::Command),
+    Policy(access::policy::Command),
     /// Manage namespaces, each with its own keys, access rules and quotas
     #[command(subcommand)]
-    Namespace(namespace::Command),
+    Namespace(access::namespace::Command),
     /// Trust an identity provider, Kubernetes or a certificate authority
     #[command(subcommand)]
-    Issuer(issuer::Command),
+    Issuer(access::issuer::Command),
     /// Manage workloads that log in with a secret
     #[command(subcommand)]
-    Machine(machine::Command),
+    Machine(access::machine::Command),
     /// Revoke all credentials issued to a principal
     #[command(subcommand)]
-    Principal(revocation::Principal),
+    Principal(access::revocation::Principal),
     /// Block a single JWT or certificate
     #[command(subcommand)]
-    Credential(revocation::Credential),
+    Credential(access::revocation::Credential),
     /// Show whether a call would be permitted, and why
-    Explain(Box<explain::Explain>),
+    Explain(Box<access::explain::Explain>),
     /// List who may perform an action
-    WhoCan(Box<explain::WhoCan>),
+    WhoCan(Box<access::explain::WhoCan>),
     /// Manage members, joins, the leader, operators, the CA, the KEK and settings
     #[command(subcommand)]
-    Cluster(Box<cluster::Command>),
+    Cluster(Box<admin::cluster::Command>),
     /// Prepare the signed files that bootstrap a cluster automatically
     #[command(subcommand)]
-    Operator(Box<grant::Command>),
+    Operator(Box<admin::grant::Command>),
     /// Manage recovery kits, which restore the keys when every HSM is lost
     #[command(subcommand)]
     RecoveryKit(Box<kit::Command>),
@@ -185,7 +144,7 @@ pub enum Command {
     #[command(subcommand)]
     Audit(Box<audit_log::Command>),
     /// Print random bytes
-    Random(random::Random),
+    Random(operations::random::Random),
     /// Measure throughput and latency
     Bench(bench::Bench),
     /// Print the completion script for a shell
@@ -212,42 +171,44 @@ pub fn run(command: Command, global: Global) -> Running {
         let outcome = match command {
             Command::Status(status) => status::run(status, None, &global).await,
             Command::Key(command) => key::run(*command, &global).await,
-            Command::Encrypt(encrypt) => file::encrypt(encrypt, &global).await,
-            Command::Decrypt(decrypt) => file::decrypt(decrypt, &global).await,
-            Command::Reencrypt(reencrypt) => ciphertext::reencrypt(reencrypt, &global).await,
-            Command::DataKey(data_key) => ciphertext::data_key(data_key, &global).await,
-            Command::DataKeyPair(pair) => agreement::data_key_pair(pair, &global).await,
-            Command::Sign(sign) => signing::sign(sign, &global).await,
-            Command::Verify(verify) => signing::verify(verify, &global).await,
-            Command::Jwt(jwt_sign::Command::Sign(sign)) => sign.run(&global).await,
-            Command::Mac(mac) => signing::mac(mac, &global).await,
-            Command::VerifyMac(verify) => signing::verify_mac(verify, &global).await,
-            Command::Hash(hash) => signing::hash(hash, &global).await,
-            Command::Agree(agree) => agreement::agree(agree, &global).await,
-            Command::Encapsulate(new) => agreement::encapsulate(new, &global).await,
-            Command::Decapsulate(old) => agreement::decapsulate(old, &global).await,
-            Command::Derive(derive) => agreement::derive(derive, &global).await,
-            Command::Wrap(wrap) => wrapping::wrap(wrap, &global).await,
-            Command::Unwrap(unwrap) => wrapping::unwrap(unwrap, &global).await,
+            Command::Encrypt(encrypt) => operations::file::encrypt(encrypt, &global).await,
+            Command::Decrypt(decrypt) => operations::file::decrypt(decrypt, &global).await,
+            Command::Reencrypt(reencrypt) => {
+                operations::ciphertext::reencrypt(reencrypt, &global).await
+            }
+            Command::DataKey(data_key) => operations::ciphertext::data_key(data_key, &global).await,
+            Command::DataKeyPair(pair) => operations::agreement::data_key_pair(pair, &global).await,
+            Command::Sign(sign) => operations::signing::sign(sign, &global).await,
+            Command::Verify(verify) => operations::signing::verify(verify, &global).await,
+            Command::Jwt(operations::jwt_sign::Command::Sign(sign)) => sign.run(&global).await,
+            Command::Mac(mac) => operations::signing::mac(mac, &global).await,
+            Command::VerifyMac(verify) => operations::signing::verify_mac(verify, &global).await,
+            Command::Hash(hash) => operations::signing::hash(hash, &global).await,
+            Command::Agree(agree) => operations::agreement::agree(agree, &global).await,
+            Command::Encapsulate(new) => operations::agreement::encapsulate(new, &global).await,
+            Command::Decapsulate(old) => operations::agreement::decapsulate(old, &global).await,
+            Command::Derive(derive) => operations::agreement::derive(derive, &global).await,
+            Command::Wrap(wrap) => operations::wrapping::wrap(wrap, &global).await,
+            Command::Unwrap(unwrap) => operations::wrapping::unwrap(unwrap, &global).await,
             Command::Login(login) => login.run(&global).await,
-            Command::Logout => login::logout(&global).await,
-            Command::Whoami => login::whoami(&global).await,
-            Command::Token(command) => token::run(command, &global).await,
-            Command::Binding(command) => binding::run(command, &global).await,
-            Command::Policy(command) => policy::run(command, &global).await,
-            Command::Namespace(command) => namespace::run(command, &global).await,
-            Command::Issuer(command) => issuer::run(command, &global).await,
-            Command::Machine(command) => machine::run(command, &global).await,
+            Command::Logout => access::login::logout(&global).await,
+            Command::Whoami => access::login::whoami(&global).await,
+            Command::Token(command) => access::token::run(command, &global).await,
+            Command::Binding(command) => access::binding::run(command, &global).await,
+            Command::Policy(command) => access::policy::run(command, &global).await,
+            Command::Namespace(command) => access::namespace::run(command, &global).await,
+            Command::Issuer(command) => access::issuer::run(command, &global).await,
+            Command::Machine(command) => access::machine::run(command, &global).await,
             Command::Principal(command) => command.run(&global).await,
             Command::Credential(command) => command.run(&global).await,
             Command::Explain(explain) => explain.run(&global).await,
             Command::WhoCan(who_can) => who_can.run(&global).await,
-            Command::Cluster(command) => cluster::run(*command, &global).await,
-            Command::Operator(command) => grant::run(*command),
+            Command::Cluster(command) => admin::cluster::run(*command, &global).await,
+            Command::Operator(command) => admin::grant::run(*command),
             Command::RecoveryKit(command) => kit::run(*command, &global).await,
             Command::Backup(backup) => backup::run(*backup, &global).await,
             Command::Audit(command) => audit_log::run(*command, &global).await,
-            Command::Random(random) => random::run(random, &global).await,
+            Command::Random(random) => operations::random::run(random, &global).await,
             Command::Bench(bench) => bench::run(bench, &global).await,
             Command::Completions { shell } => completions(shell, own_commands()),
             Command::ManPages { directory } => man_pages(&directory, own_commands()),
@@ -267,8 +228,8 @@ async fn end(outcome: Result<(), Failure>, global: &Global) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            let failure = global.blame_session(quorum::explain(failure, global).await);
-            tip::general(failure, global).report()
+            let failure = global.blame_session(admin::quorum::explain(failure, global).await);
+            display::tip::general(failure, global).report()
         }
     }
 }

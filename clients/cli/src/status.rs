@@ -2,7 +2,7 @@
 
 mod access;
 mod nodes;
-mod seen;
+mod view;
 
 use std::path::PathBuf;
 
@@ -11,12 +11,12 @@ use serde::Serialize;
 use wire::{ClusterStatus, Code, NodeId};
 
 use self::nodes::{Node, PATIENCE};
-use self::seen::Seen;
-use crate::output::{facts, notice, or_dash};
-use crate::overview::{attention, describe};
-use crate::page::Page;
-use crate::quorum::Loss;
-use crate::{Failure, Global, printable};
+use self::view::Seen;
+use crate::admin::overview::{attention, describe};
+use crate::admin::quorum::Loss;
+use crate::display::output::{facts, notice, or_dash};
+use crate::display::page::Page;
+use crate::{Failure, Global, display::printable};
 
 #[derive(Args, Debug)]
 pub struct Status {

@@ -10,6 +10,7 @@ mod backups;
 mod bindings;
 mod certificates;
 mod cluster;
+mod encryption;
 mod issuers;
 mod joins;
 mod keys;
@@ -22,7 +23,6 @@ mod sinks;
 mod tokens;
 mod transfer;
 mod trust;
-mod uses;
 
 use std::future::Future;
 use std::pin::Pin;

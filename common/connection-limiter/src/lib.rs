@@ -9,10 +9,10 @@
 #![forbid(unsafe_code)]
 
 mod accept;
-mod crowd;
-mod place;
+mod eviction;
+mod limiter;
 mod source;
 
 pub use accept::{FIRST_ACCEPTED, accept};
-pub use place::{Lobby, Place};
+pub use limiter::{Lobby, Place};
 pub use source::Source;

@@ -5,10 +5,10 @@
 //! and a command that fixes it. This crate does not interpret the contents.
 #![forbid(unsafe_code)]
 
+mod error;
 mod foreign;
 mod lines;
 pub mod pem;
-mod refused;
 mod text;
 
 use std::fs::File;
@@ -17,9 +17,9 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
+pub use error::{Refused, Unread};
 pub use foreign::ForeignFormat;
 pub use lines::{entries, word};
-pub use refused::{Refused, Unread};
 pub use text::{decode_text, text};
 
 /// The largest file that is read. Without a limit, a wrong path such as `/dev/zero` would exhaust

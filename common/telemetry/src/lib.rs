@@ -10,19 +10,19 @@
 #![forbid(unsafe_code)]
 
 pub mod buckets;
-mod each;
+mod dynamic_vec;
 mod label;
 mod metric;
-mod open;
 mod series;
+mod static_vec;
 #[cfg(test)]
 mod tests;
 
-pub use each::Each;
+pub use dynamic_vec::Open;
 pub use label::{Label, Labels};
 pub use metric::{Described, Description, Metric, Shape};
-pub use open::Open;
 pub use series::{Counter, Gauge, Histogram, Seconds, Series, Value};
+pub use static_vec::Each;
 
 /// Renders all metrics of this process in the Prometheus text format.
 pub fn text() -> String {

@@ -67,9 +67,8 @@ impl<M: Shape> Metric<M> {
     }
 
     fn made(&self) -> &M {
-        self.made.get_or_init(|| {
-            M::make(&self.about).expect("metric names must be valid and unique")
-        })
+        self.made
+            .get_or_init(|| M::make(&self.about).expect("metric names must be valid and unique"))
     }
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use secrecy::SecretString;
 
-use crate::accept::Accept;
 use crate::pin::PinSource;
+use crate::weakness::Accept;
 
 /// Selects and configures this node's HSM token.
 #[derive(Clone, Debug)]

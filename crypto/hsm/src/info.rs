@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::accept::Accept;
+use crate::weakness::Accept;
 
 /// Details of the HSM token, shown by `status` and in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]

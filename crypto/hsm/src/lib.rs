@@ -12,8 +12,6 @@
 
 #![forbid(unsafe_code)]
 
-mod accept;
-mod canary;
 mod config;
 mod contract;
 mod embedded;
@@ -23,24 +21,21 @@ mod fake;
 mod fault;
 mod health;
 mod info;
+mod kek;
 mod keys;
-mod known_keys;
 mod lock;
-mod memory_kek;
 mod metrics;
 mod pin;
 mod pkcs11;
 mod pool;
 mod probe;
-mod report;
 mod slot;
 mod slow_hash;
 mod spki;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
-mod worker;
+mod weakness;
 
-pub use accept::Accept;
 pub use config::{Options, Pkcs11Config, RefusedPin, TokenConfig};
 pub use embedded::{change_pin, check_pin};
 pub use error::{HsmError, OpenError};
@@ -50,6 +45,7 @@ pub use keys::{KekId, MadeEpoch, NodeKeys};
 pub use metrics::METRICS;
 pub use pin::{PinFile, PinSource, read as read_pin};
 pub use probe::probe;
-pub use report::{Finding, Report, Verdict};
+pub use probe::report::{Finding, Report, Verdict};
 pub use slot::{Rewrap, Slot};
 pub use spki::check_recipient;
+pub use weakness::Accept;

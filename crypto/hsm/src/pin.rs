@@ -3,9 +3,9 @@
 //! Tokens lock after a few wrong PINs, so a rejected PIN is retried only at an operator's request.
 
 mod attempt;
-mod pins;
-mod tries;
-mod tries_file;
+mod history;
+mod history_file;
+mod provider;
 
 use std::path::{Path, PathBuf};
 
@@ -15,7 +15,7 @@ use secrecy::SecretString;
 use crate::error::OpenError;
 
 pub(crate) use attempt::{Attempt, Target, Verdict};
-pub(crate) use pins::Pins;
+pub(crate) use provider::Pins;
 
 const LINE_BREAKS: [char; 2] = ['\r', '\n'];
 

@@ -13,6 +13,7 @@ mod supervisor;
 #[cfg(test)]
 mod tests;
 mod thread;
+pub(crate) mod worker;
 mod workers;
 
 use std::sync::{Arc, Mutex};
@@ -32,7 +33,7 @@ use crate::error::HsmError;
 use crate::fault::Fault;
 use crate::health::Health;
 use crate::info::Info;
-use crate::known_keys::KnownKeys;
+use crate::kek::known_keys::KnownKeys;
 use crate::lock::lock;
 use crate::metrics::{HEALTHY, Operation};
 

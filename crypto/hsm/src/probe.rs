@@ -4,16 +4,18 @@
 //! The probe logs in once and changes nothing. It creates only session keys, and does not create a
 //! missing embedded token.
 
+pub(crate) mod report;
+
 use std::path::PathBuf;
 
 use secrecy::SecretString;
 
-use crate::accept::Accept;
 use crate::config::{Pkcs11Config, TokenConfig};
 use crate::contract::Hsm;
 use crate::error::OpenError;
 use crate::info::Info;
-use crate::report::{Finding, Report};
+use crate::probe::report::{Finding, Report};
+use crate::weakness::Accept;
 use crate::{embedded, pkcs11};
 
 /// Probes the token on behalf of the node `node` with `workers` worker threads. This call blocks.

@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 use super::{PublicKey, Signed, secret};
 use crate::SecretBytes;
-use crate::der::{self, Reader};
+use crate::encoding::der::{self, Reader};
 
 pub(super) struct Curve {
     algorithms: &'static [Algorithm],

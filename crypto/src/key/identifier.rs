@@ -3,7 +3,7 @@
 use model_types::Algorithm;
 
 use super::row;
-use crate::der;
+use crate::encoding::der;
 
 /// The X.509 and JOSE identifiers of one algorithm.
 #[derive(Clone, Copy)]

@@ -7,7 +7,7 @@ use model_types::{Algorithm, Family, KeyFormat};
 use super::ecdsa::{self, Curve};
 use super::pkcs8::{Pkcs8, pkcs8};
 use super::{Key, mldsa, mlkem, rsa, secret};
-use crate::der::{self, OCTET_STRING, Reader};
+use crate::encoding::der::{self, OCTET_STRING, Reader};
 use crate::{CryptographicFailure, SecretBytes};
 
 const HMAC_BYTES: RangeInclusive<usize> = 16..=1024;

@@ -4,7 +4,7 @@ use model_types::Algorithm;
 use zeroize::Zeroizing;
 
 use super::identifier;
-use crate::der::{self, OCTET_STRING, Reader, SEQUENCE};
+use crate::encoding::der::{self, OCTET_STRING, Reader, SEQUENCE};
 
 pub(super) fn pkcs8(algorithm: Algorithm, private: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let identifier = der::sequence(&[&identifier(algorithm)?]);

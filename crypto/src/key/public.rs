@@ -3,8 +3,8 @@
 use model_types::Algorithm;
 
 use super::identifier::identifier;
-use crate::der::{self, Reader};
-use crate::{CryptoError, pem};
+use crate::encoding::der::{self, Reader};
+use crate::{CryptoError, encoding::pem};
 
 const LABEL: &str = "PUBLIC KEY";
 

@@ -13,7 +13,7 @@ use zeroize::Zeroizing;
 
 use super::pkcs8::{Pkcs8, pkcs8};
 use super::{PublicKey, Signed, row, secret};
-use crate::der::Reader;
+use crate::encoding::der::Reader;
 use crate::{CryptoError, SecretBytes};
 
 #[rustfmt::skip]

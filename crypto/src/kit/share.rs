@@ -21,7 +21,7 @@ use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
 use super::label::{KitError, Label, SHARES_MAX};
-use crate::shamir::Point;
+use crate::kit::shamir::Point;
 use crate::{SecretBytes, digest};
 
 pub(super) const SECRET: usize = 32;
@@ -56,13 +56,16 @@ impl KitShare {
         let lines = text.lines().map(str::trim);
         let mut fields = BTreeMap::new();
         for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
-            let (name, value) =
-                line.split_once(':').ok_or_else(|| malformed("each line must have the form `name: value`"))?;
+            let (name, value) = line
+                .split_once(':')
+                .ok_or_else(|| malformed("each line must have the form `name: value`"))?;
             if fields.insert(name.trim(), value.trim()).is_some() {
                 return Err(malformed("a field appears twice"));
             }
         }
-        let format = fields.get(FIELDS[0]).ok_or_else(|| malformed("the `strongroom-recovery-share` line is missing"))?;
+        let format = fields
+            .get(FIELDS[0])
+            .ok_or_else(|| malformed("the `strongroom-recovery-share` line is missing"))?;
         if *format != "1" {
             return Err(KitError::Format { found: (*format).to_owned() });
         }
@@ -100,7 +103,9 @@ impl KitShare {
             && (1..=label.shares).contains(&point.x)
             && label.shares <= SHARES_MAX;
         if !counts || point.y.len() != SECRET {
-            return Err(malformed("its share number, threshold, share count or secret length is invalid"));
+            return Err(malformed(
+                "its share number, threshold, share count or secret length is invalid",
+            ));
         }
         Ok(Self { label, point, sealed: bytes("key")?.to_vec() })
     }

@@ -9,7 +9,7 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use crate::detached::TAG;
+use crate::cipher::detached::TAG;
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
 const VERSION: &[u8] = b"HPKE-v1";

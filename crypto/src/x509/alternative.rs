@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use super::X509Error;
-use crate::der::{element, primitive};
+use crate::encoding::der::{element, primitive};
 
 const NAMES_MAX: usize = 100;
 /// The total size limit for alternative names. It keeps a certificate below 20,000 bytes even with

@@ -4,7 +4,7 @@ use x509_parser::certificate::{X509Certificate, X509CertificateParser};
 use x509_parser::nom::Parser;
 
 use super::{CERTIFICATE, X509Error, subject};
-use crate::pem;
+use crate::encoding::pem;
 
 /// A non-empty certificate chain, with the leaf first.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -5,7 +5,7 @@ use model_types::limits::SUBJECT_MAX;
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 use super::{X509Error, alternative};
-use crate::der::{self, IA5_STRING, PRINTABLE_STRING, UTF8_STRING};
+use crate::encoding::der::{self, IA5_STRING, PRINTABLE_STRING, UTF8_STRING};
 
 /// Characters that must be escaped with a backslash anywhere in a value.
 const SPECIAL: &str = "\"+,;<>\\";

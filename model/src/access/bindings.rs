@@ -5,7 +5,7 @@ use model_types::{BindingId, Scope, TokenRole};
 
 use super::change::{CreateBinding, DeleteBinding};
 use super::state::{Binding, BindingOrigin};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::machine::{Applying, Holder, Principal, Receipt, Records, Reject, Stop};
 use crate::namespaces::Countable;
 

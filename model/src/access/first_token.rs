@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model_types::{TokenId, TokenRole};
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::{Founding, Token};
 use crate::machine::records::read;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};

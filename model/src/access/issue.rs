@@ -5,7 +5,7 @@ use model_types::{Namespace, Scope, TokenRole};
 
 use super::change::{IssueToken, RecoverAccess, RenewToken};
 use super::state::{Access, BindingOrigin, Session, Token, TokenDetails};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
 
 /// The maximum number of child tokens without roles per session. It is low because any user of a
@@ -65,7 +65,10 @@ impl<R: Records> Applying<'_, R> {
     pub(super) fn recover_access(&mut self, it: &RecoverAccess) -> Result<Receipt, Stop> {
         let access = self.access()?;
         if access.recoveries.checked_add(1) != Some(it.number) {
-            return Err(Reject::WrongState("the statement was used already: sign a new one".into()).into());
+            return Err(Reject::WrongState(
+                "the statement was used already: sign a new one".into(),
+            )
+            .into());
         }
         self.draft.put(at::access(), &Access { recoveries: it.number, ..access });
         self.issue_token(&IssueToken {

@@ -7,7 +7,7 @@ use model_types::{MachineId, Scope, TokenId};
 
 use super::change::{CreateMachine, CreateSecret, RevokeMachine, RevokeSecret};
 use super::state::{Machine, MachineSecret};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::machine::records::read;
 use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
 use crate::namespaces::Countable;

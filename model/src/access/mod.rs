@@ -1,16 +1,16 @@
 //! Access control state: tokens, sessions, machine identities and role bindings.
 
 mod apply;
-mod begin;
+mod audit_details;
 mod bindings;
 mod change;
-mod describe;
+mod expiry;
 mod first_token;
+mod init;
 mod issue;
-mod lapse;
 mod machines;
-pub(crate) mod place;
 mod principals;
+pub(crate) mod record_keys;
 mod state;
 mod tokens;
 pub(crate) mod view;

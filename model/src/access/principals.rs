@@ -4,7 +4,7 @@ use model_types::Span;
 
 use super::change::{NoteGroups, RefuseCredential, RevokePrincipal};
 use super::state::{Access, Account, RefusedCredential, Sighting};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
 
 impl<R: Records> Applying<'_, R> {

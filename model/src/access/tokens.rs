@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model_types::limits::PRINCIPAL_SESSIONS_MAX;
 use model_types::{BindingId, Scope, Span, TokenId, TokenRole};
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::{BindingOrigin, Token, TokenDetails};
 use super::view;
 use crate::cluster::Cluster;

@@ -3,7 +3,7 @@
 use model_types::limits::{GROUP_BINDINGS_MAX, MACHINE_SECRETS_MAX, SUBJECT_BINDINGS_MAX};
 use model_types::{BindingId, MachineId, Minting, Name, Namespace, Scope, TokenId};
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::{
     Access, Account, Binding, Founding, Machine, MachineSecret, RefusedCredential, Sighting, Token,
     TokenDetails,

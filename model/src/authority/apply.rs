@@ -4,7 +4,7 @@ use model_types::{Namespace, Span};
 
 use super::change::AuthorityChange;
 use super::state::{Authority, FormerAuthority, NextAuthority};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::keys::{self, CreateKey};
 use crate::machine::records::read;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
@@ -35,7 +35,10 @@ impl<R: Records> Applying<'_, R> {
         let under_way = self.draft.get(&at::next_authority())?.is_some()
             || self.draft.get(&at::former_authority())?.is_some();
         if under_way {
-            return Err(Reject::WrongState("another rotation of the CA is still in progress".into()).into());
+            return Err(Reject::WrongState(
+                "another rotation of the CA is still in progress".into(),
+            )
+            .into());
         }
         if after > AFTER_MAX {
             return Err(

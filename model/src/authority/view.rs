@@ -1,6 +1,6 @@
 //! Read-only queries for the cluster's CA.
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::{Authority, FormerAuthority, NextAuthority};
 use crate::machine::records::read;
 use crate::machine::{Broken, Records};

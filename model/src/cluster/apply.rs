@@ -9,7 +9,7 @@ use super::settings::{
     KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, SafeguardsPatch, Settings, SettingsPatch,
 };
 use super::state::{Cluster, FORMAT, FORMAT_OLDEST, readable};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::kek::EpochState;
 use crate::keys::KeySettings;
 use crate::machine::records::read;

@@ -11,12 +11,12 @@ use super::settings::{
     SettingsPatch,
 };
 use crate::access::{ACCESS_FORMAT, Token};
+use crate::audit::{AUDIT_FORMAT, AuditSettingsPatch};
 use crate::authority::Authority;
 use crate::kek::NewEpoch;
 use crate::keys::{CreateKey, KeySettingsPatch, LIFE_FORMAT};
 use crate::machine::changes;
 use crate::members::Member;
-use crate::trail::{AUDIT_FORMAT, AuditSettingsPatch};
 
 changes! {
     /// A cluster-wide change.

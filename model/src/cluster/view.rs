@@ -2,7 +2,7 @@
 
 use model_types::Time;
 
-use super::place as at;
+use super::record_keys as at;
 use super::settings::{CertificateNames, KekPolicy, Settings};
 use super::state::Cluster;
 use crate::machine::records::read;

@@ -3,7 +3,7 @@
 use model_types::{KeyId, NodeId};
 
 use super::change::ExposureChange;
-use super::place as at;
+use super::record_keys as at;
 use super::state::Exposure;
 use crate::kek::{self, EpochState, KekEpoch};
 use crate::keys::{self, NextVersion, Progress};
@@ -66,7 +66,8 @@ impl<R: Records> Applying<'_, R> {
         }
         let active = self.cluster()?.active_epoch;
         if exposure.epochs.contains(&active) {
-            let why = format!("KEK epoch {active} is in the lost HSM: the KEK must be rotated first");
+            let why =
+                format!("KEK epoch {active} is in the lost HSM: the KEK must be rotated first");
             return Err(Reject::WrongState(why).into());
         }
         self.take_next_versions(active, items)?;

@@ -3,7 +3,7 @@
 use model_types::{Epoch, KeyId, Version};
 
 use super::state::Exposure;
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::machine::records::read;
 use crate::machine::{Applying, Broken, Records, Stop};
 
@@ -39,7 +39,10 @@ impl<R: Records> Applying<'_, R> {
                 let count = at::exposed_count(exposure.node);
                 let marked = read::<u64>(&self.draft, &count)?.unwrap_or(0);
                 let left = marked.checked_sub(1).ok_or_else(|| {
-                    Broken(format!("the count of versions exposed by node {} is below zero", exposure.node))
+                    Broken(format!(
+                        "the count of versions exposed by node {} is below zero",
+                        exposure.node
+                    ))
                 })?;
                 self.draft.put(count, &left);
             }

@@ -2,7 +2,7 @@
 
 use model_types::{Epoch, KeyId, Time, Version};
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::Exposure;
 use crate::kek;
 use crate::keys::KeyVersion;
@@ -49,8 +49,8 @@ pub fn exposed(
         let after = after.filter(|after| after.under == under);
         let (prefix, after) = match under {
             Some(epoch) => {
-                let after = after.map(|at| kek::place::under(epoch, at.key, at.version));
-                (kek::place::all_under(epoch), after)
+                let after = after.map(|at| kek::record_keys::under(epoch, at.key, at.version));
+                (kek::record_keys::all_under(epoch), after)
             }
             None => {
                 let after = after.map(|at| at::exposed(exposure.node, at.key, at.version));
@@ -59,7 +59,7 @@ pub fn exposed(
         };
         for (record, _) in records.scan(&prefix, after.as_deref(), limit - found.len())? {
             let (key, version) = match under {
-                Some(_) => kek::place::parse_under(&record)?,
+                Some(_) => kek::record_keys::parse_under(&record)?,
                 None => at::parse_exposed(&record)?,
             };
             found.push(ExposedPlace { under, key, version });

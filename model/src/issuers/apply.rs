@@ -6,7 +6,7 @@ use trust::encode;
 
 use super::change::{Fetch, IssuerChange, NoteKeys, PutIssuer};
 use super::state::{Issuer, IssuerBody, KeysFetched};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::access::Put;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 
@@ -87,8 +87,10 @@ impl<R: Records> Applying<'_, R> {
     ) -> Result<model_types::Revision, Stop> {
         let bytes = encode(body);
         if bytes.len() > ISSUER_BYTES_MAX {
-            let why =
-                format!("the issuer takes {} bytes, but must take at most {ISSUER_BYTES_MAX}", bytes.len());
+            let why = format!(
+                "the issuer takes {} bytes, but must take at most {ISSUER_BYTES_MAX}",
+                bytes.len()
+            );
             return Err(Reject::Invalid(why).into());
         }
         self.remove_parts(&issuer.name)?;

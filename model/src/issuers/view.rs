@@ -2,7 +2,7 @@
 
 use model_types::Name;
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::{Issuer, IssuerBody, KeysFetched};
 use crate::machine::records::{parse, range, read, table};
 use crate::machine::{Broken, Records, tables};

@@ -5,7 +5,7 @@ use model_types::{NodeId, TokenId};
 use trust::{AdmissionGrant, GrantStatement, Signature, Statement, decode};
 
 use super::change::{CreateJoinToken, JoinChange};
-use super::place as at;
+use super::record_keys as at;
 use super::state::{Enrolment, Join, JoinStatus, JoinToken};
 use crate::machine::records::read;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};

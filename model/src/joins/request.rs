@@ -5,7 +5,7 @@ use trust::{Statement, decode};
 
 use super::change::{Application, RequestJoin};
 use super::state::{Enrolment, Join, JoinStatus, JoinToken};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::machine::records::read;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 use crate::members::{self, Member, Standing};

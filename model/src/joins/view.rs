@@ -3,7 +3,7 @@
 use model_types::{NodeId, TokenId};
 use trust::AdmissionGrant;
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::{Enrolment, Join, JoinToken};
 use crate::machine::records::{read, table};
 use crate::machine::{Broken, Records, tables};

@@ -7,7 +7,7 @@ use model_types::{Epoch, KitId, NodeId};
 
 use super::change::{KekChange, NewEpoch, RewrappedVersion};
 use super::count::Counting;
-use super::place as at;
+use super::record_keys as at;
 use super::state::{EpochState, KekEpoch, Wraps};
 use crate::cluster::{Cluster, KEK_POLICY_FORMAT};
 use crate::keys::KeyVersion;
@@ -66,8 +66,10 @@ impl<R: Records> Applying<'_, R> {
             }
             if share.len() > SHARE_MAX {
                 let found = share.len();
-                let why = format!("a recovery kit's KEK share has {found} bytes, but must have at most \
-                     {SHARE_MAX}");
+                let why = format!(
+                    "a recovery kit's KEK share has {found} bytes, but must have at most \
+                     {SHARE_MAX}"
+                );
                 return Err(Reject::Invalid(why).into());
             }
         }
@@ -104,12 +106,16 @@ impl<R: Records> Applying<'_, R> {
     fn acknowledge_epoch(&mut self, epoch: Epoch, node: NodeId) -> Result<Receipt, Stop> {
         let mut held = self.epoch(epoch)?;
         if !held.shares.contains_key(&node) {
-            return Err(Reject::WrongState(format!("node {node} has no share of this KEK epoch")).into());
+            return Err(
+                Reject::WrongState(format!("node {node} has no share of this KEK epoch")).into()
+            );
         }
         match held.state {
             EpochState::Distributing | EpochState::Active | EpochState::Draining => {}
             EpochState::Retired | EpochState::Abandoned => {
-                return Err(Reject::WrongState(format!("epoch {epoch} is retired or abandoned")).into());
+                return Err(
+                    Reject::WrongState(format!("epoch {epoch} is retired or abandoned")).into()
+                );
             }
         }
         held.acknowledged.insert(node);

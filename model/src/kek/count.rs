@@ -2,7 +2,7 @@
 
 use model_types::{Epoch, KeyId, Version};
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::Wraps;
 use super::view;
 use crate::cluster::KEK_POLICY_FORMAT;

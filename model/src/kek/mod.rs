@@ -4,7 +4,7 @@
 mod apply;
 mod change;
 mod count;
-pub(crate) mod place;
+pub(crate) mod record_keys;
 mod state;
 pub(crate) mod view;
 

@@ -2,7 +2,7 @@
 
 use model_types::{Epoch, KeyId, Revision, Version};
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::{KekEpoch, Wraps};
 use crate::machine::records::{read, table};
 use crate::machine::{Broken, Records, tables};

@@ -1,13 +1,24 @@
 //! Applies changes to keys and key versions.
 
+pub(crate) mod chain;
+pub(crate) mod create;
+pub(crate) mod destroy;
+pub(crate) mod import;
+pub(crate) mod nonce_limit;
+pub(crate) mod scheduled;
+pub(crate) mod target;
+pub(crate) mod transition;
+pub(crate) mod update;
+pub(crate) mod write;
+
 use model_types::{Operation, Version};
 
+use super::apply::write::version_allowed;
 use super::change::{KeyChange, RotateKey, Target};
-use super::life::{LifePatch, Staging};
+use super::lifecycle::{LifePatch, Staging};
 use super::state::{Key, KeyVersion};
 use super::step::Step;
-use super::write::version_allowed;
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 
 impl<R: Records> Applying<'_, R> {

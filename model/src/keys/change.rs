@@ -8,11 +8,11 @@ use model_types::{
 use serde::{Deserialize, Serialize};
 
 use super::given;
-use super::life::{Imported, LIFE_FORMAT, LifePatch, STAGING_FORMAT};
+use super::lifecycle::{Imported, LIFE_FORMAT, LifePatch, STAGING_FORMAT};
 use super::state::{Key, KeyVersion, Traits, Wrapped};
 use super::step::Step;
 use crate::machine::{Receipt, changes};
-use crate::uses::Usage;
+use crate::operations::Usage;
 
 changes! {
     /// A change to a key or key version.

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::change::Target;
 use super::state::{Key, KeyVersion};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::exposures::view::{exposed_at, exposures};
 use crate::machine::records::read;
 use crate::machine::{Applying, Broken, Receipt, Records, Stop};

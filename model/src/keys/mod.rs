@@ -1,32 +1,23 @@
 //! Keys and their versions.
 
-mod amend;
 mod apply;
-mod bring;
-mod chain;
+mod bulk_rotation;
 mod change;
-mod create;
-mod dates;
-mod destroy;
 pub(crate) mod follow_up;
 mod given;
 mod import_key;
-mod life;
-pub(crate) mod place;
+mod lifecycle;
+mod notification;
 mod progress;
-mod remains;
-mod renewal;
+pub(crate) mod record_keys;
+mod residual_copies;
 mod settings;
 mod state;
 mod step;
 mod stored;
-mod take_step;
-mod target;
-mod touched;
 pub(crate) mod view;
-mod wear;
-mod write;
 
+pub use bulk_rotation::NextVersion;
 pub use change::{
     AcceptExposure, AmendKey, BeginImport, CancelKeyDestruction, CancelVersionDestruction,
     CreateKey, CreateKeyWith, DisableKey, DisableVersion, EnableKey, EnableVersion, ImportMaterial,
@@ -34,16 +25,15 @@ pub use change::{
     SetPrimary, StageVersion, StoreChain, TakeStep, Target, UpdateKey,
 };
 pub use follow_up::FollowUp;
-pub use life::{
+pub use lifecycle::{
     Compromise, Edit, Imported, KeyRules, LIFE_FORMAT, Life, LifePatch, Limits, Phase, Retirement,
     STAGING_FORMAT, Transition,
 };
 #[cfg(test)]
-pub(crate) use life::{Staging, Sweep};
+pub(crate) use lifecycle::{Staging, Sweep};
+pub use notification::Touched;
 pub use progress::Progress;
-pub use remains::{Deletion, Remains};
-pub use renewal::NextVersion;
+pub use residual_copies::{Deletion, Remains};
 pub use settings::{KeySettings, KeySettingsPatch};
 pub use state::{Key, KeyState, KeyVersion, Rotation, Traits, Wrapped};
 pub use step::Step;
-pub use touched::Touched;

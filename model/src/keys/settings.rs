@@ -3,7 +3,7 @@
 use model_types::Span;
 use serde::{Deserialize, Serialize};
 
-use super::life::Edit;
+use super::lifecycle::Edit;
 
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KeySettings {

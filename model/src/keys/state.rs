@@ -9,7 +9,7 @@ use model_types::{
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::life::{Imported, Life, Phase};
+use super::lifecycle::{Imported, Life, Phase};
 
 /// Key material wrapped under the KEK of one epoch. The `crypto` crate defines the format; this
 /// crate cannot unwrap it.

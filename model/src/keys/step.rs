@@ -4,7 +4,7 @@
 use model_types::{Operation, Time};
 use serde::{Deserialize, Serialize};
 
-use super::life::{Compromise, Phase};
+use super::lifecycle::{Compromise, Phase};
 use super::state::{Key, KeyState, KeyVersion};
 
 /// A lifecycle transition that a caller can request for a key or key version.

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use model_types::{Algorithm, KeyId, KeyName, Label, Namespace, Purpose, Revision, Time, Version};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::life::{Imported, Life, Phase};
+use super::lifecycle::{Imported, Life, Phase};
 use super::state::{Key, KeyState, KeyVersion, Rotation, Traits, Wrapped};
 
 #[derive(Deserialize, Serialize)]

@@ -3,9 +3,9 @@
 use model_types::limits::{CHAIN_MAX, CHAIN_PART_BYTES, PUBLISHED_KEYS_MAX};
 use model_types::{KeyId, Namespace, Revision, Time, Version};
 
-use super::life::{LIFE_FORMAT, Staging, Sweep, Transition};
-use super::place::{self as at, Due};
-use super::remains::Deletion;
+use super::lifecycle::{LIFE_FORMAT, Staging, Sweep, Transition};
+use super::record_keys::{self as at, Due};
+use super::residual_copies::Deletion;
 use super::settings::KeySettings;
 use super::state::{Key, KeyState, KeyVersion};
 use crate::machine::records::{parse, range, read};

@@ -5,7 +5,7 @@ use trust::{KitStatement, decode};
 
 use super::change::KitChange;
 use super::state::{KITS_MAX, Kit};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::machine::records::read;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 
@@ -28,8 +28,11 @@ impl<R: Records> Applying<'_, R> {
         }
         if statement.threshold == 0 || statement.threshold > statement.shares {
             let KitStatement { threshold, shares, .. } = statement;
-            return Err(Reject::Invalid(format!("a kit's threshold must be from 1 to its number of shares, got {threshold} of \
-                 {shares}")).into());
+            return Err(Reject::Invalid(format!(
+                "a kit's threshold must be from 1 to its number of shares, got {threshold} of \
+                 {shares}"
+            ))
+            .into());
         }
         let record = at::kit(statement.id);
         if let Some(held) = read::<Kit>(&self.draft, &record)? {

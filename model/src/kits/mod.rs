@@ -5,7 +5,7 @@
 
 mod apply;
 mod change;
-pub(crate) mod place;
+pub(crate) mod record_keys;
 mod state;
 pub(crate) mod view;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model_types::{Epoch, KitId};
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::Kit;
 use crate::machine::records::{WHOLE, parse, read, table};
 use crate::machine::{Broken, Records, tables};

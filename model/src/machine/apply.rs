@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use model_types::{Revision, Time};
 
-use super::applying::{Applying, Stop};
 use super::change::Change;
 use super::clock::MAX_JUMP;
 use super::command::{Answer, Command, Outcome};
-use super::memory;
+use super::context::{Applying, Stop};
+use super::deduplication;
 use super::principal::Principal;
 use super::receipt::Receipt;
 use super::records::{Broken, Changes, Records, read};
@@ -46,7 +46,7 @@ pub fn apply(
     (term, index): (u64, u64),
     command: &Command,
 ) -> Result<(Effects, Outcome), Broken> {
-    if let Some((outcome, recorded)) = memory::repeated(records, command.operation)? {
+    if let Some((outcome, recorded)) = deduplication::repeated(records, command.operation)? {
         return Ok((Effects { recorded, ..Effects::default() }, outcome));
     }
     let now = read::<Time>(records, &at::clock())?.unwrap_or_default();
@@ -156,7 +156,8 @@ impl<R: Records> Applying<'_, R> {
     fn bound(&self, command: &Command) -> Result<(), Stop> {
         let bytes = self.draft.largest();
         if command.change.brings_text() && bytes > MAX_BROUGHT {
-            let why = format!("the record takes {bytes} bytes, but must take at most {MAX_BROUGHT}");
+            let why =
+                format!("the record takes {bytes} bytes, but must take at most {MAX_BROUGHT}");
             return Err(Reject::Invalid(why).into());
         }
         Ok(())

@@ -6,7 +6,7 @@ use merkle_log::{LeafOf, Text};
 use model_types::{Action, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::uses::Basis;
+use crate::operations::Basis;
 
 /// The request metadata that an audit leaf records in addition to the caller and the outcome.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]

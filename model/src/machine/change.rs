@@ -2,10 +2,10 @@
 
 use model_types::Scope;
 
-use super::asks::Asks;
 use super::receipt::Receipt;
 use super::reject::Reject;
-use crate::trail::AuditChange;
+use super::typed_change::Asks;
+use crate::audit::AuditChange;
 
 macro_rules! nouns {
     ($($noun:ident($group:ident),)+) => {

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model_types::{NodeId, Span, Time};
 
-use super::applying::{Applying, Stop};
 use super::change::Change;
 use super::command::Command;
+use super::context::{Applying, Stop};
 use super::records::{Records, read};
 use super::reject::Reject;
 use crate::at;

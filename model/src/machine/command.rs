@@ -9,7 +9,7 @@ use super::change::Change;
 use super::principal::Principal;
 use super::receipt::Receipt;
 use super::reject::Reject;
-use crate::uses::Basis;
+use crate::operations::Basis;
 
 /// The payload of one Raft log entry: a change, who requested it, and when.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]

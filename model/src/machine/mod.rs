@@ -3,16 +3,15 @@
 //! Each entity's folder implements its own changes. `stored` defines how changes are encoded.
 
 mod apply;
-mod applying;
-mod asks;
 mod attribution;
 mod change;
 mod clock;
 mod command;
+mod context;
+pub(crate) mod deduplication;
 pub(crate) mod details;
 mod draft;
-pub(crate) mod expiring;
-pub(crate) mod memory;
+pub(crate) mod expiry;
 mod principal;
 mod receipt;
 pub(crate) mod records;
@@ -20,17 +19,18 @@ mod reject;
 mod stored;
 mod subject;
 pub(crate) mod tables;
+mod typed_change;
 
 pub use apply::{Effects, apply};
-pub(crate) use applying::{Applying, Stop};
-pub use asks::Asks;
-pub(crate) use asks::changes;
 pub use attribution::Attribution;
 pub use change::Change;
 pub use clock::MAX_JUMP;
 pub use command::{Answer, Command, Idempotency, Outcome};
+pub(crate) use context::{Applying, Stop};
 pub use draft::{Draft, scan_over};
 pub use principal::{Holder, Principal};
 pub use receipt::{Receipt, ReceiptOf};
 pub use records::{Broken, Changes, Record, Records};
 pub use reject::Reject;
+pub use typed_change::Asks;
+pub(crate) use typed_change::changes;

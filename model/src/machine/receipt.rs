@@ -12,8 +12,8 @@ use crate::keys::{Key, KeyVersion};
 use crate::kits::Kit;
 use crate::members::Member;
 use crate::namespaces::NamespaceRecord;
+use crate::operations::Verdicts;
 use crate::sinks::Sink;
-use crate::uses::Verdicts;
 
 /// The result of a successful command. Variant indexes are stored, so add new variants at the end.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]

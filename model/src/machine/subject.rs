@@ -2,6 +2,7 @@
 
 use super::change::Change;
 use crate::access::AccessChange;
+use crate::audit::AuditChange;
 use crate::cluster::ClusterChange;
 use crate::exposures::ExposureChange;
 use crate::joins::JoinChange;
@@ -9,7 +10,6 @@ use crate::keys::KeyChange;
 use crate::kits::KitChange;
 use crate::members::MemberChange;
 use crate::sinks::SinkChange;
-use crate::trail::AuditChange;
 
 impl Change {
     /// Returns the name or id of the changed entity, or `None` for singletons such as the CA.

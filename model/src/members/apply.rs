@@ -6,7 +6,7 @@ use model_types::{MemberRole, NodeId};
 
 use super::change::MemberChange;
 use super::state::{Member, Standing};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::machine::records::read;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 

@@ -3,11 +3,11 @@
 mod apply;
 mod change;
 mod operators;
-pub(crate) mod place;
+pub(crate) mod record_keys;
 mod state;
-mod survives;
+mod tolerance;
 pub(crate) mod view;
 
 pub use change::{MemberChange, MoveMember, RotateOperators, SetStanding};
 pub use state::{Member, Standing};
-pub use survives::{Survives, Voter, survives};
+pub use tolerance::{Survives, Voter, survives};

@@ -3,7 +3,7 @@
 use model_types::NodeId;
 use trust::OperatorsLink;
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::{Member, Standing};
 use crate::machine::records::{read, table};
 use crate::machine::{Broken, Records, tables};

@@ -4,7 +4,7 @@ use model_types::{Namespace, Scope};
 
 use super::change::{CreateNamespace, DeleteNamespace, NamespaceChange};
 use super::state::{Countable, Counts, KeyCount, NamespaceRecord, NamespaceState};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::access;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 

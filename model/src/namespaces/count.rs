@@ -4,7 +4,7 @@ use model_types::limits::{BINDINGS_MAX, GROUP_BINDINGS_MAX, NAMESPACES_MAX, SESS
 use model_types::{Namespace, Scope};
 
 use super::state::{Countable, KeyCount, Quotas};
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::keys::{self, Key};
 use crate::machine::records::read;
 use crate::machine::{Applying, Principal, Records, Reject, Stop};

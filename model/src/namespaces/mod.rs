@@ -3,7 +3,7 @@
 mod apply;
 mod change;
 mod count;
-mod place;
+mod record_keys;
 mod rules;
 mod state;
 pub(crate) mod view;

@@ -3,7 +3,7 @@
 use model_types::{Namespace, Revision, Scope};
 
 use super::state::NamespaceRecord;
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::access;
 use crate::machine::{Applying, Records, Reject, Stop};
 

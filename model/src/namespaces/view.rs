@@ -2,7 +2,7 @@
 
 use model_types::{Namespace, Scope};
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::{Counts, NamespaceRecord, NamespaceState};
 use crate::machine::records::{range, read};
 use crate::machine::{Broken, Records, tables};

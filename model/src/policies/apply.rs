@@ -5,7 +5,7 @@ use model_types::{Namespace, Scope};
 
 use super::change::{PolicyChange, PutPolicy};
 use super::state::Policy;
-use super::{place as at, view};
+use super::{record_keys as at, view};
 use crate::access::{self, Put};
 use crate::keys;
 use crate::machine::records::parse;

@@ -3,7 +3,7 @@
 
 mod apply;
 mod change;
-mod place;
+mod record_keys;
 mod state;
 pub(crate) mod view;
 

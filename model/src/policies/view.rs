@@ -2,7 +2,7 @@
 
 use model_types::{MachineId, Name, Namespace, Scope};
 
-use super::place as at;
+use super::record_keys as at;
 use super::state::Policy;
 use crate::machine::records::{WHOLE, parse, range, read};
 use crate::machine::{Broken, Records, tables};

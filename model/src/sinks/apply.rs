@@ -8,7 +8,7 @@ use super::change::{MoveSinks, PutSink, SinkChange};
 use super::state::{Destination, Sender, Sink};
 use super::view;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
-use crate::{members, trail};
+use crate::{audit, members};
 
 impl<R: Records> Applying<'_, R> {
     pub(crate) fn change_sinks(&mut self, change: &SinkChange) -> Result<Receipt, Stop> {
@@ -22,7 +22,7 @@ impl<R: Records> Applying<'_, R> {
     fn put_sink(&mut self, put: &PutSink) -> Result<Receipt, Stop> {
         let PutSink { id, destination, filter, secret, key, position, .. } = put.clone();
         let (old, size) = (self.replaced_sink(put)?, self.audit_head()?.tree.size());
-        let minimum = trail::view::audit_log(&self.draft)?.map_or(0, |log| log.minimum);
+        let minimum = audit::view::audit_log(&self.draft)?.map_or(0, |log| log.minimum);
         if position.is_some_and(|position| !(minimum..=size).contains(&position)) {
             return Err(
                 Reject::Invalid(format!("`position` must be from {minimum} to {size}")).into()

@@ -4,9 +4,9 @@ use model_types::Revision;
 use serde::{Deserialize, Serialize};
 
 use super::state::{Destination, Sender, Sink, SinkFilter, SinkSecret};
+use crate::audit::AUDIT_FORMAT;
 use crate::keys::CreateKey;
 use crate::machine::changes;
-use crate::trail::AUDIT_FORMAT;
 
 /// The first state format in which an audit sink can use newline framing or a custom HTTP header.
 const SINK_TRANSPORT_FORMAT: u16 = 5;

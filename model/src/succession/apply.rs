@@ -7,7 +7,7 @@ use model_types::{Epoch, KeyId, NodeId};
 
 use super::change::SuccessionChange;
 use super::pages::pages;
-use super::place as at;
+use super::record_keys as at;
 use super::state::{Callers, NoSuccession, Plan, SUCCESSION_FORMAT, Succession};
 use crate::access::{self, Founding};
 use crate::cluster::{self, Cluster};
@@ -181,15 +181,18 @@ impl<R: Records> Applying<'_, R> {
         items: &[NextVersion],
     ) -> Result<Receipt, Stop> {
         let last = self.draft.scan(&[tables::SUCCESSION], None, usize::MAX)?.pop();
-        let (record, _) =
-            last.ok_or_else(|| Reject::WrongState("this cluster was not restored or recovered".into()))?;
+        let (record, _) = last.ok_or_else(|| {
+            Reject::WrongState("this cluster was not restored or recovered".into())
+        })?;
         let succession = read::<Succession>(&self.draft, &record)?;
         let mut succession = succession
             .filter(|succession| succession.rotation.finished_at.is_none())
             .ok_or_else(|| Reject::WrongState("every key was rotated already".into()))?;
         let active = self.cluster()?.active_epoch;
         if active <= succession.latest_epoch {
-            let why = format!("KEK epoch {active} was in HSMs of the old cluster: the KEK must be rotated first");
+            let why = format!(
+                "KEK epoch {active} was in HSMs of the old cluster: the KEK must be rotated first"
+            );
             return Err(Reject::WrongState(why).into());
         }
         self.take_next_versions(active, items)?;

@@ -7,7 +7,7 @@
 mod apply;
 mod change;
 mod pages;
-pub(crate) mod place;
+pub(crate) mod record_keys;
 mod state;
 mod tombstones;
 pub(crate) mod view;

@@ -7,7 +7,7 @@ use model_types::{KeyId, Time, Version};
 
 use super::pages::pages;
 use super::state::{Forbidden, Plan, Tombstone, Tombstones};
-use crate::keys::place::{self as at, Due, WHOLE};
+use crate::keys::record_keys::{self as at, Due, WHOLE};
 use crate::keys::{Key, KeyState, KeyVersion, view};
 use crate::machine::{Applying, Records, Stop};
 

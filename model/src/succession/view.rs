@@ -22,8 +22,8 @@ pub fn tombstones(
     after: Option<(&Namespace, &str)>,
     limit: usize,
 ) -> Result<(Vec<Tombstone>, Option<KeyPlace>), Broken> {
-    let after = after.map(|(namespace, name)| keys::place::key(namespace, name));
-    let found = records.scan(&keys::place::all_keys(), after.as_deref(), limit)?;
+    let after = after.map(|(namespace, name)| keys::record_keys::key(namespace, name));
+    let found = records.scan(&keys::record_keys::all_keys(), after.as_deref(), limit)?;
     let (mut tombstones, mut last) = (Vec::new(), None);
     for (record, bytes) in &found {
         let key: Key = parse(record, bytes)?;

@@ -5,9 +5,9 @@ use model_types::{BindingId, MachineId, Minting, Namespace, Scope, Span, TokenId
 use proptest::prelude::*;
 
 use super::access_changes::*;
+use super::audit::audited;
 use super::changes::*;
 use super::replica::{Map, Replica, plan};
-use super::trail::audited;
 use crate::machine::records::table;
 use crate::machine::tables;
 use crate::*;
@@ -39,7 +39,10 @@ pub(super) fn check(records: &Map) {
     }
     for Binding { holder, .. } in &bindings {
         if let Holder::Principal(Principal::Token(id)) = holder {
-            assert!(view::token(records, *id).unwrap().is_some(), "{holder} was deleted but still has a binding");
+            assert!(
+                view::token(records, *id).unwrap().is_some(),
+                "{holder} was deleted but still has a binding"
+            );
         }
     }
     let keys = view::all_keys(records, None, usize::MAX).unwrap();

@@ -10,9 +10,9 @@ use model_types::{
     TokenRole,
 };
 
+use super::audit::{attribution, audited, caller};
 use super::changes::*;
 use super::replica::Replica;
-use super::trail::{attribution, audited, caller};
 use crate::*;
 
 pub(super) const JOB: MachineId = MachineId([6; 16]);

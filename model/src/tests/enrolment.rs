@@ -46,7 +46,11 @@ fn one_goes_as_the_other_comes() {
     ]);
     let enrolment = view::enrolment(&replica.records, N4).unwrap().unwrap();
     assert_eq!((enrolment.replaces, enrolment.proved_to), (Some(N3), N1));
-    assert_eq!(standing(&replica, N3), Some(Standing::Admitted), "a pending request removes no member");
+    assert_eq!(
+        standing(&replica, N3),
+        Some(Standing::Admitted),
+        "a pending request removes no member"
+    );
     replica.story([(approve(&named(N4, 9, "n3")), "node 4 Admitted")]);
     assert_eq!(standing(&replica, N3), Some(Standing::Removed));
     assert_eq!(standing(&replica, N4), Some(Standing::Admitted));

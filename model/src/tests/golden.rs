@@ -18,8 +18,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::samples;
-use crate::machine::expiring::Expiring;
-use crate::machine::memory::{Answered, Memory};
+use crate::machine::deduplication::{Answered, Memory};
+use crate::machine::expiry::Expiring;
 use crate::{
     Authority, CertificateNames, Change, Cluster, Command, Enrolment, Exposure, FormerAuthority,
     Founding, Join, JoinChange, JoinToken, KekEpoch, KekPolicy, Key, KeyVersion, Kit, KitChange,
@@ -252,7 +252,7 @@ fn compare_audited((replica, told): (super::replica::Replica, Vec<Command>), fil
 #[test]
 fn the_audit_log_is_the_golden_one() {
     compare_audited(
-        super::trail::life(),
+        super::audit::life(),
         ["commands-audit.txt", "leaves.txt", "records-audit.txt"],
     );
 }
@@ -271,7 +271,7 @@ fn access_is_the_golden_one() {
 
 #[test]
 fn the_life_of_keys_is_the_golden_one() {
-    let (replica, told) = super::life::life();
+    let (replica, told) = super::lifecycle::life();
     compare("commands-life.txt", commands(told));
     compare("records-life.txt", records(replica));
 }

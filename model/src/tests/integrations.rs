@@ -4,9 +4,9 @@ use model_types::Minting;
 use model_types::issuer::JwtOptions;
 
 use super::access_changes::{issuer_keys, put_issuer};
+use super::audit::audited;
 use super::replica::Replica;
 use super::sinks::file;
-use super::trail::audited;
 use crate::*;
 
 /// Returns a replica at state format 4, and one change for each option that format 5 added.

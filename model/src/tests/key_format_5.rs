@@ -2,9 +2,9 @@
 
 use model_types::{Algorithm, NodeId, Purpose, Version};
 
+use super::audit::audited;
 use super::changes::*;
 use super::replica::*;
-use super::trail::audited;
 use crate::{
     AcceptExposure, Change, Command, EvictLost, RotateExposed, RotateKey, SetPrimary, StageVersion,
     Step, SwitchFormat, TakeStep, view,

@@ -198,7 +198,11 @@ fn protection_keeps_from_destruction() {
         (protect(false), "destroyed in 24h"),
     ]);
     let scheduled = Reject::WrongKeyState { state: replica.key("k").state };
-    assert_eq!(replica.no(protect(true)), scheduled, "protection cannot stop a scheduled destruction");
+    assert_eq!(
+        replica.no(protect(true)),
+        scheduled,
+        "protection cannot stop a scheduled destruction"
+    );
 }
 
 #[test]

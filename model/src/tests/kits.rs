@@ -40,8 +40,14 @@ fn kits_are_pinned_once_under_a_name_of_their_own() {
             kit(41, |kit| kit.public = vec![40; 422]),
             "a kit of this name or public key exists already",
         ),
-        (kit(41, |kit| kit.threshold = 0), "a kit's threshold must be from 1 to its number of shares, got 0 of 3"),
-        (kit(41, |kit| kit.threshold = 4), "a kit's threshold must be from 1 to its number of shares, got 4 of 3"),
+        (
+            kit(41, |kit| kit.threshold = 0),
+            "a kit's threshold must be from 1 to its number of shares, got 0 of 3",
+        ),
+        (
+            kit(41, |kit| kit.threshold = 4),
+            "a kit's threshold must be from 1 to its number of shares, got 4 of 3",
+        ),
         (kit(41, |kit| kit.lineage = Lineage(id(9))), "the kit is for another lineage"),
         (
             kit(41, |kit| kit.public = vec![41; 3_800]),

@@ -397,8 +397,8 @@ fn the_life_has_one_of_every_change_and_all_are_accepted() {
         commands_of_an_heir(),
         commands_of_enrolment(),
         commands_of_founding(),
-        super::trail::life().1,
-        super::life::life().1,
+        super::audit::life().1,
+        super::lifecycle::life().1,
         super::key_format_5::history().1,
         super::access_changes::life().1,
     ];

@@ -3,9 +3,9 @@
 use merkle_log::Leaf;
 use model_types::{Namespace, Revision};
 
+use super::audit::audited;
 use super::changes::{N1, N2, N3, new_key};
 use super::replica::Replica;
-use super::trail::audited;
 use crate::*;
 
 pub(super) fn file(id: &str) -> PutSink {

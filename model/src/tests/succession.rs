@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 
 use super::changes::*;
-use super::laws::{Dice, NAMES, command};
+use super::properties::{Dice, NAMES, command};
 use super::replica::*;
 use crate::EpochState::{Abandoned, Active, Draining};
 use crate::{
@@ -147,12 +147,18 @@ fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
     replica.story([
         (rotate_all(1), "that needs format 2 of the state, which is at format 1"),
         (Change::from(SwitchFormat { to: 2 }), "done"),
-        (rotate_all(1), "the state does not allow that: this cluster was not restored or recovered"),
+        (
+            rotate_all(1),
+            "the state does not allow that: this cluster was not restored or recovered",
+        ),
     ]);
     replica.succeed(&plan(&replica)).unwrap();
     replica.story([
-        (rotate_all(1), "the state does not allow that: KEK epoch 1 was in HSMs of the old cluster: the KEK \
-             must be rotated first"),
+        (
+            rotate_all(1),
+            "the state does not allow that: KEK epoch 1 was in HSMs of the old cluster: the KEK \
+             must be rotated first",
+        ),
         (propose(2, &[N4]), "epoch 2 Distributing"),
         (acknowledge(2, N4), "epoch 2 Active"),
         (rotate_all(1), "the active epoch is 2"),
@@ -179,7 +185,7 @@ fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
 
 #[test]
 fn keys_that_are_left_out_stay_listed_until_their_owners_act() {
-    let mut replica = super::trail::audited();
+    let mut replica = super::audit::audited();
     for name in ["a", "b", "c"] {
         replica.ok(create(name, |key| key.algorithm = model_types::Algorithm::Aes256Siv));
     }

@@ -38,7 +38,10 @@ fn what_a_token_asked_for_is_not_done_after_its_revocation() {
     let itself = by_token(&mut replica, Change::from(RevokeToken { id: TokenId(id(20)) }));
     assert!(replica.run(&itself).is_ok());
     assert_eq!(replica.run(&decided), Err(Reject::Revoked));
-    assert!(replica.run(&itself).is_ok() && replica.run(&before).is_ok(), "retries return the stored results");
+    assert!(
+        replica.run(&itself).is_ok() && replica.run(&before).is_ok(),
+        "retries return the stored results"
+    );
 
     let mut replica = Replica::of_one();
     replica.ok(token(20));

@@ -2,9 +2,9 @@
 
 use model_types::{KeyName, Namespace};
 
+use super::audit::audited;
 use super::changes::*;
 use super::replica::*;
-use super::trail::audited;
 use crate::{
     Change, DisableVersion, Forbidden, Plan, ScheduleVersionDestruction, Step, TakeStep, Tombstone,
     Tombstones, view,

@@ -4,8 +4,8 @@ use merkle_log::Hash;
 use serde::{Deserialize, Serialize};
 
 use super::state::Witness;
+use crate::audit::AUDIT_FORMAT;
 use crate::machine::changes;
-use crate::trail::AUDIT_FORMAT;
 
 changes! {
     /// A change to the audit log's witnesses.

@@ -22,7 +22,9 @@ pub struct Operators {
 pub enum NoOperators {
     #[error("an operator key is named twice")]
     NamedTwice,
-    #[error("the threshold must be from 1 to the number of operator keys, got {threshold} of {keys}")]
+    #[error(
+        "the threshold must be from 1 to the number of operator keys, got {threshold} of {keys}"
+    )]
     Threshold { threshold: usize, keys: usize },
 }
 

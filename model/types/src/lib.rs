@@ -4,6 +4,7 @@
 //! This crate only defines types and tables. It has no I/O, clock or randomness.
 #![forbid(unsafe_code)]
 
+mod access;
 mod action;
 mod algorithm;
 pub mod host;
@@ -15,13 +16,9 @@ mod lifecycle;
 pub mod limits;
 mod long_wait;
 mod names;
-mod needs;
 mod network;
 mod retention;
-mod right;
-mod roles;
 mod scheme;
-mod scope;
 mod sealing;
 #[cfg(test)]
 mod tables;
@@ -29,6 +26,9 @@ pub mod text;
 mod time;
 mod words;
 
+pub use access::right::{Level, Right, RightGroup};
+pub use access::roles::{AuthMethod, MemberRole, Minting, Roles, TokenRole};
+pub use access::scope::Scope;
 pub use action::Action;
 pub use algorithm::{Algorithm, Family, Material, Protection, Purpose};
 pub use ids::{
@@ -42,10 +42,7 @@ pub use long_wait::LongWait;
 pub use names::{KeyName, KeyNameError, Name, NameError, Namespace, NodeName, NodeNameError};
 pub use network::{Network, NetworkError};
 pub use retention::Retention;
-pub use right::{Level, Right, RightGroup};
-pub use roles::{AuthMethod, MemberRole, Minting, Roles, TokenRole};
 pub use scheme::{Encoding, HashAlgorithm, KeyFormat, Scheme};
-pub use scope::Scope;
 pub use sealing::sealing_info;
 pub use time::{Span, Time};
 pub use words::UnknownWord;

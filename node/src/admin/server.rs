@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tracing::error;
 
-use super::refused::Refused;
+use super::error::Refused;
 use super::socket_path::SocketPath;
 use super::{
     Claim, Claimed, Found, Founding, Join, Leave, NextRecovery, NodeView, RecoveredToken,
@@ -193,7 +193,9 @@ async fn ask<T: serde::Serialize>(
     let (answer, answered) = oneshot::channel();
     let sent = admin.asks.send(ask(answer)).await;
     let outcome = match sent {
-        Ok(()) => answered.await.unwrap_or_else(|_| Err(Refused::new("the server dropped the request without completing it"))),
+        Ok(()) => answered.await.unwrap_or_else(|_| {
+            Err(Refused::new("the server dropped the request without completing it"))
+        }),
         Err(_) => Err(Refused::new(BELONGS)),
     };
     match outcome {

@@ -16,7 +16,7 @@ use raft_store::View;
 use raft_store::backup::{Summary, test_restore};
 use serde::Serialize;
 
-use super::census::Census;
+use super::key_counts::Census;
 
 /// A summary of a verified backup's contents.
 #[derive(Serialize)]

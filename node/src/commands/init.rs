@@ -162,7 +162,10 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
             out,
         };
         let made = membership::recovery_kit(&address, &answer.founding, &keys, &new).await?;
-        say(format_args!("made the recovery kit {}: give each share to a different person", made.id));
+        say(format_args!(
+            "made the recovery kit {}: give each share to a different person",
+            made.id
+        ));
         made.files.iter().for_each(|file| say(format_args!("  {}", file.display())));
     }
     Ok(())
@@ -179,8 +182,10 @@ impl Init {
         }
         if !(1..=operator_keys.len()).contains(&usize::from(*threshold)) {
             let keys = operator_keys.len();
-            return Err(format!("--threshold {threshold} must be between 1 and the number of operator keys \
-                 ({keys})"));
+            return Err(format!(
+                "--threshold {threshold} must be between 1 and the number of operator keys \
+                 ({keys})"
+            ));
         }
         Ok(())
     }
@@ -194,7 +199,10 @@ impl Init {
             if path.as_os_str() == "-" {
                 let key = OperatorKey::generate().map_err(|error| error.to_string())?;
                 if printed.replace(key.to_pem()).is_some() {
-                    return Err("`--operator-key -` can be given only once: use files for the other keys".into());
+                    return Err(
+                        "`--operator-key -` can be given only once: use files for the other keys"
+                            .into(),
+                    );
                 }
                 keys.push(key);
                 continue;

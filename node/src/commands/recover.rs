@@ -145,7 +145,9 @@ async fn must_be_lost(
     let halves = survivor.voters();
     let others = others(survivor, local.node)?;
     if others.is_empty() {
-        return Err("this node is the only voter, so it is a quorum: start it instead of recovering".into());
+        return Err(
+            "this node is the only voter, so it is a quorum: start it instead of recovering".into(),
+        );
     }
     let roster = Arc::new(Roster::new(local.node, local.pinned.clone(), Vec::new()));
     let identity = SlotIdentity::new(slot.clone(), keys.identity_spki.clone());
@@ -183,7 +185,10 @@ async fn must_be_lost(
         ));
     }
     if let Some(unknown) = gone.iter().find(|name| others.iter().all(|v| v.name != **name)) {
-        return Err(format!("{unknown} is not one of this cluster's other voters: {}", names(&|_| true)));
+        return Err(format!(
+            "{unknown} is not one of this cluster's other voters: {}",
+            names(&|_| true)
+        ));
     }
     let unnamed = names(&|voter| !gone.contains(&voter.name));
     if unnamed.is_empty() {

@@ -19,7 +19,7 @@ use serde::Serialize;
 use trust::Pinned;
 use trust::{Signature, Statement};
 
-use super::census::Census;
+use super::key_counts::Census;
 use super::shared::{hand_out, text};
 use crate::config::Config;
 use crate::data_dir::{DataDir, Local};
@@ -302,7 +302,9 @@ impl Succeeded {
                 "tokens, sessions, machines' secrets and issuers are dropped; policies, machines \
                  and the bindings of external identities are kept"
             ));
-            say(format_args!("the bootstrap token has every role: create other tokens, then revoke it"));
+            say(format_args!(
+                "the bootstrap token has every role: create other tokens, then revoke it"
+            ));
         }
         hand_out(&(serde_json::to_string_pretty(self).map_err(text)? + "\n"))
     }

@@ -63,9 +63,10 @@ pub(super) fn read<'a>(
     let (names, addresses) = names.zip(addresses)?;
     if names.len() != addresses.len() {
         let (names, addresses) = (names.len(), addresses.len());
-        let why =
-            format!("[bootstrap]: {names} names in `expect`, {addresses} addresses in `peers`: the \
-                 lists must have the same length");
+        let why = format!(
+            "[bootstrap]: {names} names in `expect`, {addresses} addresses in `peers`: the \
+                 lists must have the same length"
+        );
         reader.wrong(line, why);
         return None;
     }

@@ -82,8 +82,7 @@ fn pkcs11<'a>(reader: &mut Reader<'a>, section: &mut Section<'a>) -> Option<Toke
     };
     let pin = match (protected, pin_file) {
         (true, Some(_)) => {
-            let why =
-                "hsm.pin_file must not be set: with `protected_authentication` the PIN is typed \
+            let why = "hsm.pin_file must not be set: with `protected_authentication` the PIN is typed \
                  at the device";
             reader.wrong(section.line(), why);
             None

@@ -1,9 +1,6 @@
 //! Reads a TOML document key by key, collecting all errors.
 
-#![expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "any other value type is reported by name"
-)]
+#![expect(clippy::wildcard_enum_match_arm, reason = "any other value type is reported by name")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;

@@ -23,7 +23,7 @@ use super::api_probe::OverHttps;
 use super::failure::Failure;
 use super::listeners::Serving;
 use super::node::{Begin, Node};
-use super::wire::{ToLeader, WireService};
+use super::peer_router::{ToLeader, WireService};
 use crate::admin::{Founding, Stage};
 use crate::data_dir::{Local, REPLICA};
 

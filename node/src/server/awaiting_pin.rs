@@ -10,9 +10,9 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::belong::MAY_GO;
 use super::failure::Failure;
 use super::listeners::Serving;
+use super::membership::MAY_GO;
 use super::waiting::Waiting;
 use crate::admin::{self, AWAITING_PIN, Admin, Ask, Refused, Stage};
 use crate::config::Config;

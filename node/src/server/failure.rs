@@ -9,8 +9,8 @@ use raft_store::OpenError;
 use thiserror::Error;
 use transport::SetupError;
 
+use super::bootstrap_files::InstallationError;
 use super::descriptors::TooFew;
-use super::installation::InstallationError;
 use crate::commands::Ending;
 use crate::data_dir::DataDirError;
 use crate::slot::SlotError;

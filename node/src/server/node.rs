@@ -8,8 +8,8 @@ use model_types::Minting;
 use pipeline::Seams;
 use tokio::sync::{oneshot, watch};
 
+use super::bootstrap_files::{self, InstallationError};
 use super::descriptors::Budget;
-use super::installation::{self, InstallationError};
 use crate::admin::{Founding, Refused, Stage};
 use crate::config::Config;
 use crate::data_dir::{DataDir, Local};
@@ -64,7 +64,9 @@ impl Node {
     /// Loads the automatic bootstrap settings. Returns `None` without a `[bootstrap]` section.
     pub(super) fn installation(&self) -> Result<Option<Arc<Installation>>, InstallationError> {
         let bootstrap = self.config.bootstrap.as_ref();
-        bootstrap.map(|it| installation::read(it, self.expected.clone(), &self.seams)).transpose()
+        bootstrap
+            .map(|it| bootstrap_files::read(it, self.expected.clone(), &self.seams))
+            .transpose()
     }
 
     pub(super) fn show(&self, phase: &'static str, note: Option<String>) {

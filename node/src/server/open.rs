@@ -14,7 +14,7 @@ use super::awaiting_pin::{Slotless, open_slot};
 use super::descriptors::Budget;
 use super::failure::Failure;
 use super::node::{Node, another_slot};
-use super::{certificate, installation, listeners, metrics_listener};
+use super::{bootstrap_files, certificate, listeners, metrics_listener};
 use crate::admin::{self, Admin, Ask, REPLACEABLE, Stage};
 use crate::config::Config;
 use crate::data_dir::DataDir;
@@ -89,7 +89,7 @@ pub(super) async fn open(
     let expect = config.bootstrap.as_ref().map(|it| it.expect.clone()).unwrap_or_default();
     let (expecting, expected) = watch::channel(expect);
     if config.bootstrap.is_some() {
-        tokio::spawn(installation::follow(config.clone(), expecting, stop.clone()));
+        tokio::spawn(bootstrap_files::follow(config.clone(), expecting, stop.clone()));
     }
     let (dir, seams) = (Arc::new(dir), Seams::system());
     let node = Node {

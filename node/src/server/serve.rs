@@ -17,7 +17,7 @@ use super::assemble::Member;
 use super::failure::Failure;
 use super::listeners::Serving;
 use super::node::Node;
-use super::{asked, certificate, seeds, stage};
+use super::{admin_requests, certificate, seeds, stage};
 use crate::admin::Ask;
 use crate::commands::Sysexits;
 use crate::config::Backup;
@@ -125,7 +125,7 @@ pub(super) async fn until_ended(
 ) -> Result<Stopped, Failure> {
     Ok(tokio::select! {
         () = stop.cancelled() => Stopped::Told,
-        () = asked::answer(asked, &node.slot, replica, cluster, gateway.dispatcher()) => Stopped::Replaced,
+        () = admin_requests::answer(asked, &node.slot, replica, cluster, gateway.dispatcher()) => Stopped::Replaced,
         outcast = cluster.outcasts.wait() => match outcast {
             Outcast::Removed => Stopped::Removed,
             Outcast::Stillborn => Stopped::Stillborn,

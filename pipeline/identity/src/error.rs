@@ -116,13 +116,17 @@ pub enum Unfit {
     RsaNumbers,
     #[error("the key is not a point on its curve")]
     Point,
-    #[error("the response is not a JWKS: it must be a JSON object with a `keys` list and no \
-         duplicate members")]
+    #[error(
+        "the response is not a JWKS: it must be a JSON object with a `keys` list and no \
+         duplicate members"
+    )]
     NoJwks,
     #[error("the JWKS has {0} usable keys, and an issuer may have {ISSUER_KEYS_MAX}")]
     TooManyKeys(usize),
-    #[error("the response is not a discovery document: it must be a JSON object with `issuer` and \
-         `jwks_uri`")]
+    #[error(
+        "the response is not a discovery document: it must be a JSON object with `issuer` and \
+         `jwks_uri`"
+    )]
     NoDiscovery,
     #[error(
         "the discovery document's `issuer` is not exactly the issuer's `url`: a `/` at the end counts"

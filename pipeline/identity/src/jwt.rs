@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::error::Refused;
 use crate::subject::Identity;
-use crate::{claims, json, signature, twin};
+use crate::{claims, json, malleability, signature};
 
 /// Rejected JWT header parameters: they embed a key, point to one, or change what the signature
 /// covers.
@@ -102,7 +102,7 @@ impl<'a> Jwt<'a> {
     /// Returns this JWT with its ECDSA signature (r, s) replaced by (r, n - s), which is equally
     /// valid and which anyone can compute.
     pub fn twin(&self) -> Option<Vec<u8>> {
-        let other = twin::of_jws(self.algorithm, &self.signature)?;
+        let other = malleability::of_jws(self.algorithm, &self.signature)?;
         Some([self.signed, b".", URL_SAFE_NO_PAD.encode(other).as_bytes()].concat())
     }
 

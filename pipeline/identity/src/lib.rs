@@ -15,13 +15,13 @@ mod json;
 mod jwk;
 mod jwt;
 mod kubernetes;
+mod malleability;
 mod name_constraints;
 mod names;
 mod signature;
 mod subject;
 #[cfg(test)]
 mod tests;
-mod twin;
 
 pub use certificate::{check_root, verify_chain};
 pub use claims::passes_group_filter;
@@ -30,5 +30,5 @@ pub use error::{Refused, Unfit};
 pub use jwk::{fingerprint, read_key, read_keys, write_key};
 pub use jwt::{Jwt, is_jwt};
 pub use kubernetes::{review_request, reviewed, service_account};
+pub use malleability::certificate_twin;
 pub use subject::Identity;
-pub use twin::certificate_twin;

@@ -12,8 +12,8 @@ use model_types::{Algorithm, Export, Level, Purpose, Right, RightGroup, Roles, T
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use sha2::{Digest, Sha256};
 
+use crate::attributes::Mentions;
 use crate::caller::Caller;
-use crate::mentions::Mentions;
 
 const AAD_TEXT_MAX: usize = 1_024;
 const PAIRS_MAX: usize = 8;

@@ -8,6 +8,8 @@
 //! Unlike in standard Cedar, a `forbid` whose evaluation fails denies the request.
 #![forbid(unsafe_code)]
 
+mod attributes;
+mod cache;
 mod caller;
 mod check;
 mod context;
@@ -16,9 +18,9 @@ mod generations;
 mod groups;
 mod head;
 mod lint;
-mod mentions;
 mod policy;
-mod question;
+mod query;
+mod reference;
 mod resource;
 mod rights;
 mod rules;
@@ -28,22 +30,20 @@ mod syntax;
 #[cfg(test)]
 mod tests;
 mod verdict;
-mod verdicts;
-mod whole;
 
+pub use attributes::Mentions;
+pub use cache::Verdicts;
 pub use caller::{Caller, Kind};
 pub use check::{SCHEMA, check};
 pub use context::Context;
 pub use head::Principals;
 pub use lint::{LintReport, Reference, Referent, lint};
-pub use mentions::Mentions;
 pub use policy::Policy;
-pub use question::Question;
+pub use query::Question;
+pub use reference::ROLES;
 pub use resource::{KeyFacts, NamespaceFacts, Resource};
 pub use rules::{Match, Rules};
 pub use slice::decide;
 pub use statement::{Effect, Statement};
 pub use syntax::Fault;
 pub use verdict::Verdict;
-pub use verdicts::Verdicts;
-pub use whole::ROLES;

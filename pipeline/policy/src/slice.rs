@@ -6,7 +6,7 @@ use std::sync::Arc;
 use model_types::Level;
 
 use crate::entities::World;
-use crate::question::Question;
+use crate::query::Question;
 use crate::rules::Way;
 use crate::statement::{Effect, Needs, Statement};
 use crate::verdict::{Found, Outcome, Verdict};

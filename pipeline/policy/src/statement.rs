@@ -6,11 +6,11 @@ use cedar_policy_core::ast::{self, Expr, ExprKind, Literal, ValueKind, Var};
 use cedar_policy_core::evaluator::Evaluator;
 use model_types::{Level, Right, Scope};
 
+use crate::attributes::Mentions;
 use crate::caller::Caller;
 use crate::entities::{Type, parts};
 use crate::groups::is_effect_group;
 use crate::head::{self, Principals, Resources};
-use crate::mentions::Mentions;
 use crate::resource::Resource;
 use crate::rights::Rights;
 use crate::syntax::{Parsed, operands};

@@ -69,7 +69,8 @@ pub(crate) struct Parsed {
 /// Parses a policy into its statements, in source order. Fails if there are none.
 pub(crate) fn parse(text: &str) -> Result<Vec<Parsed>, Vec<Fault>> {
     if text.len() > POLICY_TEXT_MAX {
-        let message = format!("a policy must have at most {POLICY_TEXT_MAX} bytes, got {}", text.len());
+        let message =
+            format!("a policy must have at most {POLICY_TEXT_MAX} bytes, got {}", text.len());
         return Err(vec![Fault::new(POLICY_TEXT_MAX, message)]);
     }
     bound_nesting(text.as_bytes()).map_err(|fault| vec![fault])?;
@@ -134,7 +135,10 @@ fn bound_nesting(text: &[u8]) -> Result<(), Fault> {
                 length = rest.iter().take_while(|byte| !matches!(byte, b'\n' | b'\r')).count();
             }
             b'(' | b'[' | b'{' if outer.len() == NESTING_MAX => {
-                return Err(Fault::new(at, format!("brackets nest too deeply: the limit is {NESTING_MAX} levels")));
+                return Err(Fault::new(
+                    at,
+                    format!("brackets nest too deeply: the limit is {NESTING_MAX} levels"),
+                ));
             }
             b'(' | b'[' | b'{' => outer.push(std::mem::take(&mut here)),
             b')' | b']' | b'}' => {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use model_types::{Level, Roles, TokenRole};
 
-use crate::mentions::Mentions;
-use crate::question::Question;
+use crate::attributes::Mentions;
+use crate::query::Question;
 use crate::resource::LEVELS;
 use crate::rules::{Match, Matches, Way};
 

@@ -11,7 +11,7 @@ use std::io;
 use merkle_log::{Frontier, Hash, bundle};
 use wal::DataFile;
 
-use super::stretch::Stretch;
+use super::batch::Stretch;
 
 /// Marks the start of a frame. It is invalid UTF-8, so it cannot occur in text inside an audit
 /// leaf.

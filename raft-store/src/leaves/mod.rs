@@ -14,16 +14,16 @@
 //! verification become a hole. A hole is never served, does not stop the node, and is refilled from
 //! another member.
 
+mod batch;
 mod frame;
 mod segment;
 mod segments;
 mod store;
-mod stretch;
 mod tail;
 #[cfg(test)]
 mod tests;
 
+pub use batch::Stretch;
 pub(crate) use segments::Surplus;
 pub use store::Unheld;
 pub(crate) use store::{LeafStore, is_full, root_in};
-pub use stretch::Stretch;

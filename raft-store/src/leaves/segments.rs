@@ -10,11 +10,11 @@ use std::sync::Arc;
 use merkle_log::Hash;
 use wal::{DataFile, Files};
 
+use super::batch::Stretch;
 use super::frame::Frame;
 use super::segment::Frames;
-use super::stretch::Stretch;
-use crate::files::{make_dir, read, remove_if_there};
 use crate::metrics::{Damaged, SCRUB_DAMAGE};
+use crate::storage::files::{make_dir, read, remove_if_there};
 
 const WHOLE: &str = "leaves";
 const PIECE: &str = "piece";

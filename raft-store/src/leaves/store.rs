@@ -12,9 +12,9 @@ use merkle_log::{Hash, Subtree, bundle};
 use model::{AuditHead, Records, view};
 use wal::Files;
 
+use super::batch::Stretch;
 use super::frame::BODY_MAX;
 use super::segments::{Segments, Surplus};
-use super::stretch::Stretch;
 use super::tail::Tail;
 use crate::config::Config;
 

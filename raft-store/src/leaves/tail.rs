@@ -7,8 +7,8 @@ use std::sync::Arc;
 use merkle_log::{Frontier, Hash, bundle};
 use model::AuditHead;
 
+use super::batch::Stretch;
 use super::frame::BODY_MAX;
-use super::stretch::Stretch;
 
 #[derive(Debug)]
 pub(super) struct Tail {

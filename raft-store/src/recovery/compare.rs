@@ -12,11 +12,11 @@ use std::time::Duration;
 use model_types::NodeId;
 use tokio::task::JoinSet;
 
-use crate::doubt::Doubts;
+use crate::consensus::messages::Message;
 use crate::error::OpenError;
-use crate::messages::Message;
-use crate::promises::Promised;
-use crate::recovery::others::OtherMembers;
+use crate::fencing::fence::Doubts;
+use crate::fencing::promises::Promised;
+use crate::recovery::peer_client::OtherMembers;
 
 /// How long to wait for the peers, which are queried in parallel. A running peer responds within
 /// one round trip.

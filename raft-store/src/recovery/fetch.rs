@@ -15,11 +15,11 @@ use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{Instant, sleep};
 use transport::CallError;
 
-use crate::files::Writer;
-use crate::messages::Message;
-use crate::messages::{Offer, Part};
-use crate::recovery::others::{OtherMember, OtherMembers};
+use crate::consensus::messages::Message;
+use crate::consensus::messages::{Offer, Part};
+use crate::recovery::peer_client::{OtherMember, OtherMembers};
 use crate::snapshots::{SnapshotDirectory, SnapshotFile};
+use crate::storage::files::Writer;
 use crate::types::index_of;
 
 /// How long to keep asking peers for a snapshot. They may still be starting up themselves.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::Config;
 use crate::error::OpenError;
-use crate::files::write_durably;
+use crate::storage::files::write_durably;
 
 /// The contents of `node.json`, which never change. Unknown fields are rejected, as in every stored
 /// format.

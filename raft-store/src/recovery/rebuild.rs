@@ -7,11 +7,11 @@ use std::io;
 use std::time::Duration;
 
 use super::fetch::FetchError;
-use crate::damage::Damage;
 use crate::error::OpenError;
 use crate::recovery::report::RecoveryPath;
 use crate::snapshots::{SnapshotDirectory, SnapshotFile};
 use crate::state::{Generations, Loaded, Unopened};
+use crate::storage::corruption::Damage;
 
 /// A second corruption within this period is treated as a hardware fault, and the node does not
 /// start.

@@ -9,9 +9,9 @@ use transport::BoxFuture;
 
 use crate::backup::Export;
 use crate::error::SnapshotError;
-use crate::files::in_background;
 use crate::replica::Replica;
 use crate::snapshots::size_estimate;
+use crate::storage::files::in_background;
 use crate::types::index_of;
 
 impl Replica {

@@ -15,9 +15,9 @@ use tokio::sync::{RwLock, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use transport::BoxFuture;
 
+use crate::consensus::leader_watch::Leader;
+use crate::consensus::raft::Raft;
 use crate::error::TransferError;
-use crate::leader_watch::Leader;
-use crate::raft::Raft;
 use crate::replica::Replica;
 use crate::types::{Vote, index_of};
 

@@ -93,7 +93,9 @@ impl Replica {
             return Err(MembershipError::Refused("the disk is full".into()));
         }
         let turn = timeout_at(deadline, Arc::clone(&self.0.changing).lock_owned()).await;
-        let turn = turn.map_err(|_| MembershipError::Refused("another change of membership is in progress".into()))?;
+        let turn = turn.map_err(|_| {
+            MembershipError::Refused("another change of membership is in progress".into())
+        })?;
         let raft = self.0.raft.clone();
         let change = self.0.runtime.handle().spawn(async move {
             let changed = raft.change_membership(members, retain).await;

@@ -5,8 +5,8 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::time::{Instant, timeout_at};
 use transport::BoxFuture;
 
+use crate::consensus::raft::read_index;
 use crate::error::BarrierError;
-use crate::raft::read_index;
 use crate::replica::Replica;
 use crate::state::View;
 

@@ -9,10 +9,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use openraft::type_config::alias::SnapshotOf;
 use wal::Files;
 
-use crate::digest::SetKey;
-use crate::files::{Stream, Writer, make_dir, publish, remove_in_pieces};
 use crate::metrics::SNAPSHOT_DAMAGED;
 use crate::snapshots::format::{self, Contents, Origin, read_chunk, read_ends};
+use crate::storage::digest::SetKey;
+use crate::storage::files::{Stream, Writer, make_dir, publish, remove_in_pieces};
 use crate::types::{SnapshotMeta, TypeConfig, index_of};
 
 /// The number of snapshots to retain. The log is purged only up to the older one, so that losing

@@ -20,10 +20,10 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use wal::{DataFile, Files};
 
-use crate::codec::{decode, encode};
-use crate::digest::SetKey;
-use crate::files::{Stream, Writer, damaged};
-use crate::note::Note;
+use crate::storage::codec::{decode, encode};
+use crate::storage::digest::SetKey;
+use crate::storage::files::{Stream, Writer, damaged};
+use crate::storage::state_meta::Note;
 use crate::types::{SnapshotMeta, index_of, term_of};
 
 const MAGIC: &[u8; 8] = b"SRSNAP01";
@@ -377,7 +377,7 @@ pub(crate) fn read_ends(
 pub(crate) fn records(body: &[u8]) -> Records<'_> {
     let mut rest = body;
     let left = match take(&mut rest, 1) {
-        Some([crate::codec::FORMAT]) => take_length(&mut rest),
+        Some([crate::storage::codec::FORMAT]) => take_length(&mut rest),
         _ => None,
     };
     Records { rest, left }

@@ -46,7 +46,7 @@ impl Chunk {
 #[cfg(test)]
 mod tests {
     use super::Chunk;
-    use crate::codec::encode;
+    use crate::storage::codec::encode;
 
     #[test]
     fn every_record_is_found_and_nothing_between_them() {

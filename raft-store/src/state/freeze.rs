@@ -5,10 +5,10 @@
 
 use model::{Broken, Record};
 
-use crate::note::Note;
 use crate::state::layer::Layer;
+use crate::state::memtable::Recent;
 use crate::state::merge::{Sources, merged};
-use crate::state::recent::Recent;
+use crate::storage::state_meta::Note;
 
 #[derive(Debug)]
 pub(crate) struct Frozen {

@@ -14,14 +14,16 @@ use std::time::{Duration, Instant};
 use thiserror::Error;
 use wal::Files;
 
-use crate::damage::Damage;
-use crate::digest::SetKey;
-use crate::files::{damaged, make_dir, read, remove_if_there, unix_seconds, write_durably};
-use crate::note::{NOTE_KEY, Note};
 use crate::snapshots::{SnapshotDirectory, SnapshotFile};
 use crate::state::current::Current;
 use crate::state::layer::Layer;
-use crate::state::loaded::Loaded;
+use crate::state::open_generation::Loaded;
+use crate::storage::corruption::Damage;
+use crate::storage::digest::SetKey;
+use crate::storage::files::{
+    damaged, make_dir, read, remove_if_there, unix_seconds, write_durably,
+};
+use crate::storage::state_meta::{NOTE_KEY, Note};
 
 /// How long to wait for sled's file lock, which is released shortly after a database is dropped.
 const LOCK_WAIT: Duration = Duration::from_secs(3);

@@ -10,17 +10,17 @@ use openraft::entry::RaftPayload;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 
-use crate::completion::completion;
 use crate::disk_budget::DiskBudget;
-use crate::files::in_background;
 use crate::metrics::SNAPSHOT_INSTALLS;
-use crate::note::Note;
 use crate::snapshots::{Built, SnapshotDirectory, SnapshotFile, size_estimate};
-use crate::state::log_weight::LogWeight;
+use crate::state::log_size::LogWeight;
 use crate::state::overlay::Overlay;
 use crate::state::snapshot_builder::Builder;
 use crate::state::store::Store;
 use crate::state::view::View;
+use crate::storage::completion::completion;
+use crate::storage::files::in_background;
+use crate::storage::state_meta::Note;
 use crate::subscribers::Subscribers;
 use crate::types::{Entry, LogId, Membership, Reply, SnapshotMeta, TypeConfig, term_of};
 

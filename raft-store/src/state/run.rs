@@ -13,13 +13,13 @@ use std::io;
 
 use model::Broken;
 
-use crate::codec::{decode, encode};
-use crate::damage::Damage;
-use crate::files::damaged;
-use crate::note::NOTE_KEY;
 use crate::snapshots::{Place, records};
 use crate::state::filter::Filter;
-use crate::state::recent::Recent;
+use crate::state::memtable::Recent;
+use crate::storage::codec::{decode, encode};
+use crate::storage::corruption::Damage;
+use crate::storage::files::damaged;
+use crate::storage::state_meta::NOTE_KEY;
 
 const RUN: [u8; 2] = [0, 2];
 const LAST: [u8; 2] = [0, 3];

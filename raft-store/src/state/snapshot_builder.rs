@@ -7,15 +7,15 @@ use std::time::Instant;
 
 use openraft::RaftSnapshotBuilder;
 
-use crate::files::damaged;
-use crate::files::in_background;
 use crate::metrics::{SNAPSHOT_BUILD_SECONDS, SNAPSHOT_BUILDS, SNAPSHOT_GIVEN_UP};
 use crate::snapshots::{
     Built, CHUNK_RECORDS, Chunk, SnapshotDirectory, SnapshotFile, SnapshotWriter,
 };
 use crate::state::freeze::Frozen;
-use crate::state::log_weight::LogWeight;
+use crate::state::log_size::LogWeight;
 use crate::state::store::Store;
+use crate::storage::files::damaged;
+use crate::storage::files::in_background;
 use crate::types::{SnapshotMeta, TypeConfig};
 
 pub(crate) struct Builder {

@@ -13,20 +13,20 @@ use std::thread::JoinHandle;
 use model::{Broken, Changes};
 use tokio::sync::oneshot;
 
-use crate::damage::Damage;
 use crate::fatal::Fatal;
-use crate::files::unix_seconds;
 use crate::leaves::{LeafStore, is_full};
-use crate::note::{NOTE_KEY, Note};
 use crate::state::flusher::{self, Request};
 use crate::state::freeze::Frozen;
 use crate::state::generation::Generations;
 use crate::state::layer::Layer;
-use crate::state::loaded::Loaded;
-use crate::state::pass::Pass;
+use crate::state::open_generation::Loaded;
 use crate::state::read_check::ReadCheck;
 use crate::state::run;
+use crate::state::scrub_pass::Pass;
 use crate::state::view::View;
+use crate::storage::corruption::Damage;
+use crate::storage::files::unix_seconds;
+use crate::storage::state_meta::{NOTE_KEY, Note};
 use crate::types::term_of;
 
 /// The memtable is flushed when it reaches this size, which bounds the log replay after a crash.

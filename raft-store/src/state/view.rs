@@ -3,7 +3,7 @@
 use model::{Broken, NewerFormat, Record, Records};
 use thiserror::Error;
 
-use crate::state::loaded::Loaded;
+use crate::state::open_generation::Loaded;
 
 /// The state cannot be read because its format is too new or it is corrupt.
 #[derive(Debug, Error)]

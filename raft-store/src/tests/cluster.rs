@@ -32,7 +32,8 @@ async fn what_the_leader_commits_all_replicas_hold() {
     let leader = &replicas[0];
     let mut last = 0;
     for number in 1..=20 {
-        let committed = leader.propose(create_key(number), soon()).await.expect("the proposal commits");
+        let committed =
+            leader.propose(create_key(number), soon()).await.expect("the proposal commits");
         assert!(committed.outcome.is_ok(), "{:?}", committed.outcome);
         assert!(committed.index > last);
         last = committed.index;

@@ -8,11 +8,11 @@ use transport::{Bytes, CallError, Lane};
 
 use super::commands::switch_format;
 use super::test_cluster::{TestCluster, commits, doubted_by, soon, until, within};
-use crate::codec::{decode, encode};
-use crate::credibility::TERM_LEAP_MAX;
-use crate::messages::Message;
-use crate::promises::Promised;
-use crate::raft::skip_to_term;
+use crate::consensus::messages::Message;
+use crate::consensus::raft::skip_to_term;
+use crate::fencing::promises::Promised;
+use crate::fencing::validation::TERM_LEAP_MAX;
+use crate::storage::codec::{decode, encode};
 use crate::types::{TypeConfig, Vote, log_id};
 
 async fn say(
@@ -70,14 +70,18 @@ async fn a_transfer_counts_only_for_whom_the_leader_named() {
     // Use a long leader lease, so that it does not expire on a busy test machine.
     cluster.adjust = |config| config.election_max = Duration::from_secs(5);
     let replicas = cluster.form().await;
-    let index = replicas[0].propose(switch_format(4), soon()).await.expect("the proposal commits").index;
+    let index =
+        replicas[0].propose(switch_format(4), soon()).await.expect("the proposal commits").index;
     replicas[1].applied(index, soon()).await.expect("it is applied");
     let term = replicas[0].status().term;
     let named = TransferLeaderRequest::new(Vote::new_committed(term, 3), 3, None);
     let by_itself = Message::TransferLeader(named);
     for node in [1, 2] {
         say(&cluster, 3, node, &by_itself).await.expect("the node responds");
-        assert!(!gets_vote(&cluster, node, term + 1).await.expect("the node responds"), "node {node}");
+        assert!(
+            !gets_vote(&cluster, node, term + 1).await.expect("the node responds"),
+            "node {node}"
+        );
         assert_eq!(cluster.replica(node).status().term, term);
     }
     replicas[0].transfer_leader(NodeId(3), soon()).await.expect("leadership is transferred");
@@ -92,7 +96,10 @@ async fn one_false_reminder_ends_neither_a_follower_nor_the_leader() {
         let told = cluster.replica(node);
         say(&cluster, 3, node, &voted_in(1000)).await.expect("the node responds");
         until("the fence is lifted", || doubted_by(&told).is_none()).await;
-        assert!(!gets_vote(&cluster, node, 1000).await.expect("the node responds"), "in a told term");
+        assert!(
+            !gets_vote(&cluster, node, 1000).await.expect("the node responds"),
+            "in a told term"
+        );
         within(10, cluster.stop(3)).await;
         commits(&replicas[..2], 1).await;
     }

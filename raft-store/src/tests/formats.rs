@@ -70,7 +70,11 @@ async fn the_golden_directories_are_written() {
     drop(replica);
     within(10, cluster.stop(1)).await;
     let home = cluster.dir(1);
-    tar(&["-cz", "--owner=0", "--group=0"], &archive(FORMAT), home.parent().expect("the value is present"));
+    tar(
+        &["-cz", "--owner=0", "--group=0"],
+        &archive(FORMAT),
+        home.parent().expect("the value is present"),
+    );
     let earlier = fs::read_to_string(golden("replicas.txt")).unwrap_or_default();
     let others = earlier.lines().filter(|line| !line.starts_with(&format!("{FORMAT} ")));
     let lines: Vec<&str> = others.chain([line.as_str()]).collect();

@@ -10,10 +10,10 @@ use openraft::raft::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::messages::{Leads, Message, Offer, SnapshotHeader};
-use crate::promises::Promised;
+use crate::consensus::messages::{Leads, Message, Offer, SnapshotHeader};
+use crate::fencing::promises::Promised;
 use crate::types::TypeConfig;
-use crate::{Storage, codec};
+use crate::{Storage, storage::codec};
 
 struct Postcard;
 

@@ -15,9 +15,9 @@ use openraft::raft::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{decode, encode};
-use crate::messages::{Leads, Message, Offer, Part, SnapshotHeader};
-use crate::promises::Promised;
+use crate::consensus::messages::{Leads, Message, Offer, Part, SnapshotHeader};
+use crate::fencing::promises::Promised;
+use crate::storage::codec::{decode, encode};
 use crate::types::{
     Entry, LogId, Membership, Payload, Proposal, SnapshotMeta, TypeConfig, Vote, log_id,
 };

@@ -2,7 +2,6 @@
 //! interface.
 
 mod backup;
-mod base;
 mod cluster;
 pub(crate) mod commands;
 mod disk_budget;
@@ -17,6 +16,7 @@ mod recovery;
 mod restarts;
 mod scrub;
 mod seed;
+mod state_store;
 mod suite;
 mod sweeps;
 mod test_cluster;

@@ -15,7 +15,8 @@ use crate::{OpenError, ProposeError, Replica};
 async fn write(leader: &Replica, third: &Replica, keys: std::ops::RangeInclusive<u64>) {
     let mut index = 0;
     for number in keys {
-        index = leader.propose(create_key(number), soon()).await.expect("the proposal commits").index;
+        index =
+            leader.propose(create_key(number), soon()).await.expect("the proposal commits").index;
     }
     until("the third has applied it", || third.status().applied_index >= index).await;
 }

@@ -223,7 +223,8 @@ async fn without_state_and_snapshots_a_peer_helps_out() {
     let (third, report) = cluster.open(3).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromPeer);
     let first = cluster.replica(1);
-    let committed = first.propose(create_key(last + 1), soon()).await.expect("the proposal commits");
+    let committed =
+        first.propose(create_key(last + 1), soon()).await.expect("the proposal commits");
     until("it has caught up", || third.status().applied_index >= committed.index).await;
     assert!(third.read(|view| has_key(view, 1) && has_key(view, last + 1)));
     assert_eq!(third.status().state_digest.value, first.status().state_digest.value);

@@ -12,9 +12,9 @@ use wal::{DataFile, Files, RealFiles};
 use super::commands::{create_key, has_key};
 use super::test_cluster::{TestCluster, copy, listed, soon, within};
 use crate::fatal::Fatal;
-use crate::files::Writer;
 use crate::recovery::{self, FetchError, Opened};
 use crate::snapshots::SnapshotDirectory;
+use crate::storage::files::Writer;
 use crate::{Config, OpenError, RecoveryPath};
 
 /// A file system that simulates a process kill: after a set number of writes, all further writes

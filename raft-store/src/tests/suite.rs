@@ -9,9 +9,9 @@ use tempfile::TempDir;
 
 use super::commands::{CLUSTER, LINEAGE};
 use crate::Config;
+use crate::consensus::log_store::LogStore;
 use crate::disk_budget::DiskBudget;
 use crate::fatal::Fatal;
-use crate::log_store::LogStore;
 use crate::recovery;
 use crate::state::StateMachine;
 use crate::types::TypeConfig;

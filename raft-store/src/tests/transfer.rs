@@ -8,10 +8,10 @@ use transport::{Bytes, CallError, Peers, Refusal};
 
 use super::commands::{create_key, has_key};
 use super::test_cluster::{TestCluster, listed, soon, until, within};
-use crate::codec::encode;
-use crate::messages::SnapshotHeader;
-use crate::network::PACE;
+use crate::consensus::messages::SnapshotHeader;
+use crate::consensus::network::PACE;
 use crate::snapshots::SnapshotReader;
+use crate::storage::codec::encode;
 use crate::types::Vote;
 
 const PIECE: usize = 1 << 10;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::lane::NodeId;
+use crate::channel::NodeId;
 
 /// An error from a call to a peer.
 #[derive(Clone, Debug, Error)]
@@ -33,7 +33,9 @@ pub enum NotSent {
     WrongKey(String),
     #[error("{0} does not accept this node's key")]
     NotAdmitted(String),
-    #[error("{address} does not support {protocol}: it is not a peer address, or runs another version")]
+    #[error(
+        "{address} does not support {protocol}: it is not a peer address, or runs another version"
+    )]
     Version { address: String, protocol: &'static str },
     #[error("the deadline passed")]
     Deadline,

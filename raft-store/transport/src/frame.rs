@@ -10,8 +10,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 use zeroize::{Zeroize, Zeroizing};
 
-use crate::heard::Mark;
-use crate::lane::Lane;
+use crate::channel::Lane;
+use crate::last_seen::Mark;
 
 const HEAD: usize = 13;
 const LENGTH: usize = 4;
@@ -100,7 +100,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let read = timeout(self.silence_max, self.stream.read_buf(&mut self.buffer)).await;
             match read {
                 Err(_) => {
-                    return Err(io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for data from the peer"));
+                    return Err(io::Error::new(
+                        io::ErrorKind::TimedOut,
+                        "timed out waiting for data from the peer",
+                    ));
                 }
                 Ok(Err(error)) => return Err(error),
                 Ok(Ok(0)) if self.buffer.is_empty() => return Ok(None),
@@ -122,8 +125,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let length = head.get_u32() as usize;
         let id = head.get_u64();
         let kind = Kind::parse(head.get_u8())?;
-        let bytes =
-            length.checked_sub(HEAD - LENGTH).ok_or_else(|| invalid("the frame is shorter than its header"))?;
+        let bytes = length
+            .checked_sub(HEAD - LENGTH)
+            .ok_or_else(|| invalid("the frame is shorter than its header"))?;
         if bytes > self.frame_bytes_max {
             return Err(invalid(&format!(
                 "a frame of {bytes} bytes exceeds the limit of {}",

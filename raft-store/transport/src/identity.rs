@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use crate::channel::NodeId;
 use crate::error::SignError;
-use crate::lane::NodeId;
 
 /// The key pair with which this node authenticates to its peers.
 pub trait Identity: Send + Sync + 'static {

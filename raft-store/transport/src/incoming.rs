@@ -9,9 +9,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
+use crate::channel::Caller;
 use crate::error::UploadCut;
 use crate::frame::Kind;
-use crate::lane::Caller;
 use crate::link::Reader;
 use crate::session::Session;
 

@@ -17,20 +17,18 @@
 
 #![forbid(unsafe_code)]
 
-mod connection;
-mod dial;
+mod channel;
+mod client;
 mod error;
 mod frame;
-mod heard;
 mod identity;
 mod incoming;
-mod lane;
+mod last_seen;
 mod link;
 mod local;
 mod memory_key;
 mod options;
 mod peers;
-mod pool;
 mod serve;
 mod service;
 mod session;
@@ -41,16 +39,15 @@ mod tests;
 mod tls;
 mod tls_transport;
 mod transport;
-mod upload;
 
 pub use bytes::Bytes;
 pub use futures_util::future::BoxFuture;
 pub use tokio_util::sync::CancellationToken;
 
+pub use crate::channel::{Caller, Lane, NodeId};
 pub use crate::error::{CallError, Lost, NotSent, Refusal, SetupError, SignError, UploadCut};
 pub use crate::identity::{Identity, Roster};
 pub use crate::incoming::Incoming;
-pub use crate::lane::{Caller, Lane, NodeId};
 pub use crate::link::ByteStream;
 pub use crate::memory_key::{MemoryKey, is_signed};
 pub use crate::options::{Options, Pace};

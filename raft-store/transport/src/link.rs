@@ -2,8 +2,8 @@
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf};
 
+use crate::channel::Lane;
 use crate::frame::{FrameReader, FrameWriter};
-use crate::lane::Lane;
 
 /// A bidirectional stream that can carry a connection, such as a TCP socket.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}

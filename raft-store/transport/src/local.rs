@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use crate::heard::Heard;
 use crate::identity::Roster;
+use crate::last_seen::Heard;
 use crate::options::Options;
 use crate::transport::Transport;
 

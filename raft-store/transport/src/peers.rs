@@ -10,20 +10,20 @@ use futures_util::Stream;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use crate::connection::Connection;
-use crate::dial::dial;
+use crate::channel::{Lane, NodeId};
+use crate::client::connection::Connection;
+use crate::client::dial::dial;
+use crate::client::pool::Pool;
+use crate::client::upload;
 use crate::error::{CallError, NotSent, SetupError};
-use crate::heard::Heard;
 use crate::identity::{Identity, Roster};
-use crate::lane::{Lane, NodeId};
+use crate::last_seen::Heard;
 use crate::local::Local;
 use crate::options::{Options, Pace};
-use crate::pool::Pool;
 use crate::serve::{self, Inbound};
 use crate::service::Service;
 use crate::tls::Tls;
 use crate::transport::{Expect, Listener, Transport};
-use crate::upload;
 
 /// This node's endpoint for calling and serving its peers. Clones share the connections.
 #[derive(Clone)]

@@ -1,7 +1,7 @@
 //! The server side: accepts connections, authenticates the peers and serves their requests.
 
-mod arrivals;
 mod calls;
+mod handshakes;
 mod inbound;
 mod outcome;
 mod upload;
@@ -18,11 +18,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, info, warn};
 
-use self::arrivals::{Arrival, Arrivals};
 use self::calls::CallHandler;
+use self::handshakes::{Arrival, Arrivals};
 pub(crate) use self::inbound::Inbound;
+use crate::channel::{Caller, Lane};
 use crate::frame::{FrameReader, FrameWriter, Kind, Welcome};
-use crate::lane::{Caller, Lane};
 use crate::link::{ByteStream, Link, Writer};
 use crate::local::Local;
 use crate::service::Service;

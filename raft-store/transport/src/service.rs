@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
+use crate::channel::{Caller, Lane, NodeId};
 use crate::error::Refusal;
 use crate::incoming::Incoming;
-use crate::lane::{Caller, Lane, NodeId};
 
 /// Handles requests from peers. A call runs to completion even if the client disconnects. If it
 /// panics, the client gets [`CallError::Unknown`](crate::CallError::Unknown).

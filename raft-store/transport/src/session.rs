@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
+use crate::channel::{Caller, Lane};
 use crate::identity::Roster;
-use crate::lane::{Caller, Lane};
 
 pub(crate) struct Session {
     pub(crate) roster: Arc<dyn Roster>,

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
 
 pub use self::memory::{MemoryListener, MemoryNetwork};
+use crate::channel::NodeId;
 use crate::error::SignError;
 use crate::identity::{Identity, Roster};
-use crate::lane::NodeId;
 use crate::memory_key::MemoryKey;
 
 /// A node identity whose key is in memory instead of an HSM. Clones share the key.

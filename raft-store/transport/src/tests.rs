@@ -6,6 +6,6 @@ mod delegates;
 mod fixture;
 mod golden_frames;
 mod in_memory;
+mod non_members;
 mod round_trips;
-mod strangers;
 mod uploads;

@@ -19,9 +19,9 @@ use rustls::{
 use rustls_pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
+use crate::channel::Lane;
 use crate::error::SetupError;
 use crate::identity::{Identity, Roster};
-use crate::lane::Lane;
 use crate::transport::Expect;
 
 /// The fixed DER prefix of a P-256 `SubjectPublicKeyInfo` (RFC 5480), including the 0x04 tag of an

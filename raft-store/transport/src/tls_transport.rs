@@ -10,8 +10,8 @@ use rustls_pki_types::ServerName;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio_rustls::{LazyConfigAcceptor, TlsConnector};
 
+use crate::channel::Lane;
 use crate::frame::invalid;
-use crate::lane::Lane;
 use crate::link::{ByteStream, Link};
 use crate::tls::Tls;
 use crate::transport::{Expect, Listener, Transport};

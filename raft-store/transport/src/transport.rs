@@ -8,7 +8,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use futures_util::future::BoxFuture;
 
-use crate::lane::{Lane, NodeId};
+use crate::channel::{Lane, NodeId};
 use crate::link::{ByteStream, Link};
 
 /// Which public key the client accepts from the server.

@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::shortage::outlast;
+use crate::exhaustion::outlast;
 
 /// The file system operations that the log and the replica need.
 pub trait Files: Debug + Send + Sync {

@@ -26,6 +26,7 @@
 
 mod entry;
 mod error;
+mod exhaustion;
 pub mod fault;
 mod files;
 mod format;
@@ -35,13 +36,12 @@ mod log;
 mod metadata;
 mod recover;
 mod segment;
-mod shortage;
 mod tail;
 mod writer;
 
 pub use entry::{Entry, Identity, LogState, Options, Purged, Recovered, Stats};
 pub use error::{OpenError, ReadError, WriteError};
+pub use exhaustion::is_shortage;
 pub use files::{DataFile, Files, RealFiles};
 pub use log::Log;
-pub use shortage::is_shortage;
 pub use writer::Done;

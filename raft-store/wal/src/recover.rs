@@ -231,7 +231,10 @@ impl<'a> Replay<'a> {
                     || self.metadata.vote_number != self.mark.vote_number
                     || self.metadata.vote != self.mark.vote
                 {
-                    return Err(damaged(offset as u64, "the last entry or the vote does not match the tail marker"));
+                    return Err(damaged(
+                        offset as u64,
+                        "the last entry or the vote does not match the tail marker",
+                    ));
                 }
             }
         }

@@ -4,11 +4,11 @@ use model::{Binding, CreateBinding, DeleteBinding, Holder, Principal, view};
 use model_types::{BindingId, Right, Scope, TokenRole};
 use pipeline::{Caller, Changed, Error, Invocation, Page, Sight};
 
-use crate::ceiling::Ceiling;
-use crate::given::{self, invalid};
+use crate::escalation::Ceiling;
 use crate::messages;
+use crate::render;
 use crate::service::{Access, Listed, paged};
-use crate::shown;
+use crate::validate::{self, invalid};
 
 /// The maximum number of bindings to scan for one page when filtering by role.
 const LOOKED_AT: usize = 10_000;
@@ -23,17 +23,17 @@ impl Access {
         let id = BindingId(self.local.seams().id()?);
         let decide = |sight: &Sight<'_>| {
             let (holder, scope) =
-                (given::holder(sight, "subject", subject)?, sight.request().scope());
+                (validate::holder(sight, "subject", subject)?, sight.request().scope());
             if *role == TokenRole::Operator && scope != Scope::Cluster {
                 return Err(invalid(
                     "`operator` is a cluster-wide role: bind it at /v1/cluster/bindings",
                 ));
             }
-            given::check_exists(sight, "subject", &holder)?;
+            validate::check_exists(sight, "subject", &holder)?;
             Ceiling::of(sight)?.check_binding(&holder, *role, &scope)?;
             Ok(CreateBinding { id, holder, role: *role, scope })
         };
-        Ok(self.change_rules(invocation, decide).await?.map(|made| shown::binding(&made)))
+        Ok(self.change_rules(invocation, decide).await?.map(|made| render::binding(&made)))
     }
 
     /// Lists role bindings in id order. With a role filter, a page may be short even though more
@@ -55,7 +55,7 @@ impl Access {
             let (after, scope) = (after.transpose()?, sight.request().scope());
             let most = if role.is_some() { LOOKED_AT } else { page.size + 1 };
             let mut found = match subject {
-                Some(text) => view::bindings_of(sight, &given::holder(sight, "subject", text)?)?,
+                Some(text) => view::bindings_of(sight, &validate::holder(sight, "subject", text)?)?,
                 None => view::bindings(sight, &scope, after, most)?,
             };
             let reached = found.get(LOOKED_AT - 1).map(|last| last.id.to_string());
@@ -64,7 +64,7 @@ impl Access {
             });
             found.sort_by_key(|binding| binding.id);
             let (found, next) = paged(found, page, |binding| binding.id.to_string());
-            Ok((found.iter().map(shown::binding).collect(), next.or(reached)))
+            Ok((found.iter().map(render::binding).collect(), next.or(reached)))
         };
         self.read(invocation, look).await
     }

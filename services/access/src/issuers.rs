@@ -2,6 +2,9 @@
 
 mod check;
 mod config;
+pub(crate) mod fetch;
+pub(crate) mod kubernetes;
+pub(crate) mod review_limiter;
 mod show;
 mod warnings;
 

@@ -8,31 +8,19 @@
 
 #![forbid(unsafe_code)]
 
+mod background;
 mod bindings;
-mod ceiling;
-mod explain;
-mod fetch;
-mod given;
+mod escalation;
 mod issuers;
-mod kubernetes;
-mod login;
-mod machines;
 pub mod messages;
 mod metrics;
 mod namespaces;
 mod policies;
-mod recovery;
-mod replay;
-mod reviews;
-mod revocations;
+mod render;
 mod service;
-mod sessions;
-mod shown;
-mod tokens;
-mod upkeep;
-mod who_can;
+mod validate;
 
-pub use login::Shown;
+pub use credentials::login::Shown;
+pub use credentials::recovery::Recovery;
 pub use metrics::METRICS;
-pub use recovery::Recovery;
 pub use service::{Access, Kubernetes, Listed, Options};

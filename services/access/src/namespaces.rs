@@ -10,10 +10,10 @@ use model_types::{Namespace, Revision, Right, Scope};
 use pipeline::{Changed, EntityKind, Error, Invocation, Page, Seen, Sight};
 use values::Patch;
 
-use crate::given;
 use crate::messages;
 use crate::service::{Access, Listed, begun, paged};
-use crate::{bindings, shown};
+use crate::validate;
+use crate::{bindings, render};
 
 impl Access {
     pub async fn create_namespace(
@@ -35,7 +35,7 @@ impl Access {
             Ok(CreateNamespace {
                 name: Namespace::new(&new.name)
                     .map_err(|why| Error::invalid_field("name", format!("`name` {why}")))?,
-                labels: given::labels(
+                labels: validate::labels(
                     BTreeMap::new(),
                     new.labels.iter().map(|(name, value)| (name, Some(value))),
                 )?,
@@ -96,9 +96,10 @@ impl Access {
             let labels = match &patch.labels {
                 Patch::Keep => labels,
                 Patch::Clear => BTreeMap::new(),
-                Patch::Set(patch) => {
-                    given::labels(labels, patch.iter().map(|(name, value)| (name, value.as_ref())))?
-                }
+                Patch::Set(patch) => validate::labels(
+                    labels,
+                    patch.iter().map(|(name, value)| (name, value.as_ref())),
+                )?,
             };
             let wanted = patched(quotas, &patch.quotas);
             // Changing quotas requires cluster-wide permission, so that a tenant cannot raise its
@@ -230,7 +231,7 @@ fn show(records: &impl Records, record: NamespaceRecord) -> Result<messages::Nam
             changes_per_second,
         },
         counts,
-        created_at: shown::time(record.created_at),
+        created_at: render::time(record.created_at),
         revision: record.revision.0,
     })
 }

@@ -10,10 +10,10 @@ use pipeline::{ChangeAccess, Changed, EntityKind, Error, Invocation, Page, Seen,
 use policy::{Effect, Fault, LintReport, Policy, Reference};
 
 use self::references::ReferenceChecker;
-use crate::ceiling::Ceiling;
-use crate::given::invalid;
+use crate::escalation::Ceiling;
 use crate::messages;
 use crate::service::{Access, Listed, paged};
+use crate::validate::invalid;
 
 const WARNINGS_MAX: usize = 32;
 

@@ -16,7 +16,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 use trust::Pinned;
 
-use crate::reviews::Reviews;
+use crate::issuers::review_limiter::Reviews;
 
 /// One page of a list, and the cursor for the next page.
 pub type Listed<T> = Seen<(Vec<T>, Option<String>)>;

@@ -13,8 +13,8 @@ use pipeline::Error;
 use tokio::time::Instant;
 use trust::Statement;
 
-use crate::ledger::{Ledger, soon};
 use crate::peer_protocol::{Message, Reply};
+use crate::service::{Ledger, soon};
 
 /// The minimum interval between cosigning rounds. It limits HSM load however many callers are
 /// waiting.

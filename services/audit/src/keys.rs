@@ -12,7 +12,7 @@ use model_types::{Algorithm, KeyId, KeyName, Namespace, Version};
 use pipeline::{Error, Tagger, active_epoch};
 use wrapping::Bound;
 
-use crate::ledger::{Ledger, soon};
+use crate::service::{Ledger, soon};
 
 const TAG_KEY: &str = "audit-hmac";
 

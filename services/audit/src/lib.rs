@@ -7,31 +7,30 @@
 
 #![forbid(unsafe_code)]
 
+mod background;
 mod checkpoints;
-mod copies;
 mod keys;
-mod ledger;
 pub mod messages;
 mod metrics;
 mod peer_protocol;
 mod proofs;
 mod prune;
 mod reader;
+mod replication;
+mod request_counts;
 mod retention;
 mod search;
+mod service;
 mod sinks;
 mod summary;
-mod tally;
 #[cfg(test)]
 mod tests;
-mod upkeep;
 mod witnesses;
-mod witnessing;
 mod workers;
 
-pub use ledger::{AuditHandles, Ledger, Members, Options};
 pub use metrics::METRICS;
 pub use peer_protocol::LEDGER_PREFIX;
 pub use prune::Prune;
 pub use reader::Reader;
 pub use search::{Found, Search};
+pub use service::{AuditHandles, Ledger, Members, Options};

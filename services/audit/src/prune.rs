@@ -8,8 +8,8 @@ use pipeline::{ChangeCluster, Changed, Consent, Error, Invocation, Seen};
 use serde::{Deserialize, Serialize};
 use trust::Loosening;
 
-use crate::ledger::Ledger;
 use crate::retention::YOUNG;
+use crate::service::Ledger;
 
 /// A request to delete the audit leaves below the index `before`.
 #[derive(Debug, Deserialize, Serialize)]

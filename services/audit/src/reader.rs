@@ -11,13 +11,13 @@ use pipeline::{Error, Invocation, Permit, ReadAccess, ReadAudit};
 use tokio::time::{Instant, sleep};
 use values::{AuditEntry, Bytes64};
 
-use crate::ledger::{Ledger, lock};
 use crate::messages::{
     AuditConsistency, AuditCopy, AuditSigners, AuditStatus, SignedStatement, SinkProgress,
 };
 use crate::peer_protocol::{Message, Outside};
 use crate::proofs;
 use crate::search::{Found, Search};
+use crate::service::{Ledger, lock};
 
 /// How long a request waits for a new checkpoint. Streaming reads also stop after this long without
 /// contact with a leader.

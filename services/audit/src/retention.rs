@@ -11,8 +11,8 @@ use pipeline::Error;
 use raft_store::AuditRoom;
 use tokio::time::Instant;
 
-use crate::ledger::{Ledger, lock, soon};
 use crate::metrics::{CHECKPOINT_SIZE, SIZE, STATE};
+use crate::service::{Ledger, lock, soon};
 
 /// How long a node that is short of space waits for a committed prune before deleting leaves on its
 /// own. No prune is committed if only a minority is short of space, or if all disks are full.

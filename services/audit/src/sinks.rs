@@ -3,9 +3,9 @@
 
 mod delivery;
 mod filter;
+mod operations;
 mod options;
 mod positions;
 mod secrets;
-mod verbs;
 
 pub(crate) use positions::Delivering;

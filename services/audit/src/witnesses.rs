@@ -1,14 +1,16 @@
 //! Lists and configures the witnesses that cosign the audit log.
 
+pub(crate) mod cosigning;
+
 use crypto::note::{Verifier, cosigner_vkey};
 use model::{SetWitnesses, Witness, view};
 use model_types::limits::{SINK_TEXT_MAX, WITNESSES_MAX};
 use outbound::Url;
 use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadSinks, Seen};
 
-use crate::ledger::{Ledger, lock};
 use crate::messages::{self, WitnessConfig};
 use crate::peer_protocol::{Outside, Reports};
+use crate::service::{Ledger, lock};
 
 impl Ledger {
     pub async fn witnesses(

@@ -7,9 +7,9 @@ use outbound::Undelivered;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::ledger::{Ledger, Shared, lock};
 use crate::metrics::{SINKS_FAILING, WITNESSES_FAILING};
 use crate::peer_protocol::{Failures, Outside};
+use crate::service::{Ledger, Shared, lock};
 
 /// How often a worker checks for something to send. After each failure the delay doubles, up to
 /// `PAUSE_MAX`.

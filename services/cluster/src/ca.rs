@@ -2,14 +2,14 @@
 
 mod authority;
 mod certificates;
+mod name_validation;
 mod names;
 mod rotation;
-mod vetting;
 
 pub(crate) use authority::{NoAuthority, make};
 #[cfg(test)]
 pub(crate) use certificates::names_in;
 pub use certificates::{CertificateOptions, Certificates, Issued};
+pub(crate) use name_validation::Vetting;
+pub use name_validation::{ApiProbe, Naming};
 pub use rotation::{Authorities, AuthorityView};
-pub(crate) use vetting::Vetting;
-pub use vetting::{ApiProbe, Naming};

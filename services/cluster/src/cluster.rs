@@ -8,36 +8,38 @@ use tokio::task::JoinHandle;
 use transport::Peers;
 use wrapping::Unwrapper;
 
-use crate::answering::Answering;
+use crate::auto_bootstrap::{Outcasts, Scaling, Takeover, Unattended};
 use crate::backup::{Backups, Schedule, ScheduledBackups};
 use crate::ca::{Authorities, CertificateOptions, Certificates, Naming, Vetting};
-use crate::condition::{Condition, Warnings};
-use crate::expired::Expired;
 use crate::exposures::Exposures;
-use crate::follow_ups::FollowUps;
 use crate::formats::Formats;
 use crate::handles::{ClusterHandles, Handles};
-use crate::installation::{Outcasts, Scaling, Takeover, Unattended};
-use crate::introduction::Introducer;
-use crate::joining::{Admissions, Approvals, Challenges, JoinTokens, Places, Reception};
 use crate::kek::{Damaged, Kek, Maker, Observer, Pace, Reconciler, Renewal, Rewrapper};
-use crate::kits::Kits;
 use crate::leadership::{Fitness, Leadership, LogClock};
-use crate::leaving::Leaving;
-use crate::members::Members;
-use crate::messenger::Messenger;
-use crate::monitor::Monitor;
-use crate::operators::OperatorRotation;
-use crate::outage::OutageReporter;
-use crate::overview::Overview;
-use crate::reporter::Reporter;
-use crate::roster::Roster;
-use crate::round_trips::RoundTrips;
+use crate::membership::drain::Leaving;
+use crate::membership::joining::{
+    Admissions, Approvals, Challenges, JoinTokens, Places, Reception,
+};
+use crate::membership::members::Members;
+use crate::membership::operators::OperatorRotation;
+use crate::membership::roster::Roster;
+use crate::peer::client::Messenger;
+use crate::peer::discovery::Whereabouts;
+use crate::peer::handler::Answering;
+use crate::peer::introduction::Introducer;
+use crate::peer::reporter::Reporter;
+use crate::peer::round_trips::RoundTrips;
+use crate::recovery_kits::Kits;
 use crate::settings::Settings;
 use crate::state::WholeState;
-use crate::surveyor::Surveyor;
+use crate::status::condition::{Condition, Warnings};
+use crate::status::follow_ups::FollowUps;
+use crate::status::monitor::Monitor;
+use crate::status::outage::OutageReporter;
+use crate::status::overview::Overview;
+use crate::status::poller::Surveyor;
+use crate::token_cleanup::Expired;
 use crate::wake::Wake;
-use crate::whereabouts::Whereabouts;
 
 /// Startup options for the background tasks.
 #[derive(Clone, Debug)]

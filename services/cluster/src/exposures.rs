@@ -85,5 +85,7 @@ fn place(text: &str) -> Result<view::ExposedPlace, Error> {
         let version = Version(version.parse().ok()?);
         Some(view::ExposedPlace { under, key: KeyId::parse(key)?, version })
     };
-    parts().ok_or_else(|| Error::Invalid("`page_token` must come from a previous page of this list".into()))
+    parts().ok_or_else(|| {
+        Error::Invalid("`page_token` must come from a previous page of this list".into())
+    })
 }

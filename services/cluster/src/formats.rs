@@ -16,7 +16,7 @@ use transport::{CallError, Refusal};
 
 use crate::handles::Handles;
 use crate::lock::lock;
-use crate::messenger::Messenger;
+use crate::peer::client::Messenger;
 use crate::protocol::{Message, Reply};
 use crate::wake::Wake;
 

@@ -5,31 +5,31 @@
 //! and the Raft membership ([`Observer`]), computes `next_steps`, and executes them
 //! ([`Reconciler`]). No plan is kept in memory, so a new leader resumes from the replicated state.
 
-mod believed;
+mod bulk_rotation;
 mod damaged;
 mod exposures;
-mod facts;
-mod maker;
+mod generator;
+mod observed_state;
 mod observer;
 mod outgoing;
-mod pace;
+mod rate_limit;
 mod reconciler;
-mod renewal;
 mod rewrap;
 mod steps;
 mod succession;
+mod verified_kits;
 
-pub use believed::KitSummary;
-pub(crate) use believed::{check_kit, kit_summaries};
+pub(crate) use bulk_rotation::Renewal;
 pub(crate) use damaged::Damaged;
-pub(crate) use maker::Maker;
+pub(crate) use generator::Maker;
 pub(crate) use observer::Observer;
 pub use outgoing::Outgoing;
 pub(crate) use outgoing::{Departing, departing, outgoing};
-pub(crate) use pace::Pace;
+pub(crate) use rate_limit::Pace;
 pub(crate) use reconciler::Reconciler;
-pub(crate) use renewal::Renewal;
 pub(crate) use rewrap::Rewrapper;
+pub use verified_kits::KitSummary;
+pub(crate) use verified_kits::{check_kit, kit_summaries};
 
 use model::{KekEpoch, ProposeEpoch, ProposeEscrowedEpoch};
 use pipeline::{ChangeCluster, Changed, Error, Invocation};

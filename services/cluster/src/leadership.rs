@@ -1,6 +1,6 @@
 //! Leadership transfer and the choice of the next leader.
 
-mod clocks;
+mod clock_skew;
 mod fitness;
 mod log_clock;
 
@@ -16,11 +16,11 @@ use raft_store::TransferError;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use self::clocks::Clocks;
+use self::clock_skew::Clocks;
 use crate::handles::Handles;
-use crate::lag::is_caught_up;
 use crate::protocol::{NodeStatus, Phase};
-use crate::surveyor::{Silence, Surveyor};
+use crate::status::lag::is_caught_up;
+use crate::status::poller::{Silence, Surveyor};
 
 const HAND_OVER: Duration = Duration::from_secs(3);
 const TRANSFER: Duration = Duration::from_secs(5);

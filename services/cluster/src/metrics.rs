@@ -2,7 +2,7 @@
 
 use telemetry::{Counter, Each, Gauge, Histogram, Open, buckets};
 
-use crate::condition::Setting;
+use crate::status::condition::Setting;
 
 telemetry::label! {
     /// The outcome of a backup download.

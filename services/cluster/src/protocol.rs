@@ -4,27 +4,27 @@
 mod backup;
 mod challenge;
 mod delegation;
-mod errand;
+mod drain;
 #[cfg(test)]
 mod golden_tests;
 mod greeting;
 mod joining;
-mod leaving;
 mod location;
 mod message;
 mod node;
+mod rpc;
 
 pub(crate) use backup::BackupStatus;
 pub use backup::Verified;
 pub(crate) use challenge::Challenge;
 pub(crate) use delegation::{Delegation, SignedDelegation};
-pub use errand::ERRAND_PREFIX;
-pub(crate) use errand::{ConditionErrand, Errand, ScalingErrand, TakeoverErrand, read, reply};
+pub use drain::Waits;
+pub(crate) use drain::{Intent, Leave, LeavingAnswer, LeavingErrand};
 pub(crate) use greeting::{Greeted, Greeting, Stage};
 pub(crate) use joining::{Admission, Apply, Ask, JoinAnswer, JoinRequest, Proof, Vouched};
-pub use leaving::Waits;
-pub(crate) use leaving::{Intent, Leave, LeavingAnswer, LeavingErrand};
 pub(crate) use location::{Here, Located, ProcessId};
 pub use message::LANE_PREFIX;
 pub(crate) use message::{Message, Reply, unexpected};
 pub use node::{NodeRecovery, NodeStatus, Phase, Role};
+pub use rpc::ERRAND_PREFIX;
+pub(crate) use rpc::{ConditionErrand, Errand, ScalingErrand, TakeoverErrand, read, reply};

@@ -16,7 +16,7 @@ use trust::Loosening;
 
 use crate::ca::Vetting;
 use crate::handles::Handles;
-use crate::roster::Roster;
+use crate::membership::roster::Roster;
 
 /// Reads and updates the cluster settings.
 #[derive(Clone, Debug)]
@@ -179,7 +179,7 @@ mod tests {
     use trust::signature::SETTINGS;
 
     use super::*;
-    use crate::signed::operators;
+    use crate::test_members::operators;
 
     #[test]
     fn consent_is_of_enough_operators_to_this_change_here_and_now() {

@@ -87,6 +87,7 @@ impl WholeState {
 fn place(text: &str) -> Result<(Namespace, &str), Error> {
     let (namespace, name) = text.split_once('/').unwrap_or((Namespace::DEFAULT, text));
     let namespace = Namespace::named(namespace);
-    let strange = || Error::Invalid("`page_token` must come from a previous page of this list".into());
+    let strange =
+        || Error::Invalid("`page_token` must come from a previous page of this list".into());
     Ok((namespace.ok_or_else(strange)?, name))
 }

@@ -2,21 +2,21 @@
 //! loopback networking.
 
 mod authority;
+mod drain;
 mod enrolment;
 mod expired;
 mod exposures;
+mod forged_members;
 mod formats;
 mod kits;
 mod leadership;
-mod leaving;
 mod liveness;
 mod locations;
 mod membership;
-mod mounted;
 mod network;
 mod node;
 mod operators;
-mod planted;
+mod peer_service;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -46,11 +46,11 @@ use trust::Operators;
 use trust::signature::MEMBER;
 use wrapping::Unwrapper;
 
-use self::mounted::{Mounted, Unheard};
 use self::network::{ByName, Network};
 use self::node::{Node, Stopped, assemble, newcomer, open_slot, token_of};
+use self::peer_service::{Mounted, Unheard};
 use super::*;
-use crate::messenger::Messenger;
+use crate::peer::client::Messenger;
 use crate::{Health, Role};
 
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -15,7 +15,7 @@ use rustix::io::Errno;
 
 use crate::batch::Batch;
 use crate::error::{Undelivered, Unfit};
-use crate::folder::{Folder, Way, open};
+use crate::sink_directory::{Folder, Way, open};
 
 /// How long to wait for the file lock. Its holder may be a suspended process.
 const LOCK: Duration = Duration::from_secs(2);

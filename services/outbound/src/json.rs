@@ -9,7 +9,7 @@ use http::{HeaderValue, Method};
 use tokio::time::timeout;
 
 use crate::error::Undelivered;
-use crate::post::{Url, accepted};
+use crate::http_client::{Url, accepted};
 
 const JSON: &str = "application/json";
 /// The `Accept` header. Kubernetes responds with 406 unless it includes the JWKS media type.

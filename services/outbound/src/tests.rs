@@ -298,6 +298,6 @@ fn retry_after_may_be_a_date() {
         .status(503)
         .header("date", "Sun, 06 Nov 1994 08:49:37 GMT")
         .header("retry-after", "Sun, 06 Nov 1994 08:50:07 GMT");
-    let error = post::accepted(response.body(()).unwrap()).unwrap_err();
+    let error = http_client::accepted(response.body(()).unwrap()).unwrap_err();
     assert_eq!(format!("{error:?}"), "Refused { status: 503, retry_after: Some(30s) }");
 }

@@ -3,7 +3,7 @@
 use merkle_log::{Hash, proof};
 
 use crate::error::Undelivered;
-use crate::post::{Url, accepted};
+use crate::http_client::{Url, accepted};
 
 /// A witness's response to a submitted checkpoint.
 #[derive(Debug, Eq, PartialEq)]

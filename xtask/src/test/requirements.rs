@@ -32,12 +32,12 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     Requirement {
         tier: Tier::Full,
         tests: &[
-            "e2e::audit_disks::",
-            "e2e::deploy::",
-            "e2e::full_disk::",
-            "e2e::kubernetes::",
-            "e2e::power::",
-            "e2e::three_hosts::",
+            "e2e::audit::disks::",
+            "e2e::deployment::helm::",
+            "e2e::faults::full_disk::",
+            "e2e::deployment::kubernetes::",
+            "e2e::faults::power::",
+            "e2e::deployment::three_hosts::",
             "accepted_sockets_leave_the_low_descriptors_free",
             "a_device_is_written_and_stays",
         ],
@@ -47,12 +47,12 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     },
     Requirement {
         tier: Tier::Full,
-        tests: &["e2e::kubernetes::"],
+        tests: &["e2e::deployment::kubernetes::"],
         provide: |_| Ok(variables([kubernetes::install()?])),
     },
     Requirement {
         tier: Tier::Full,
-        tests: &["e2e::audit_sinks::balancer::"],
+        tests: &["e2e::audit::sinks::balancer::"],
         provide: |_| {
             let gnutls =
                 format!("/usr/lib/{}-linux-gnu/rsyslog/lmnsd_gtls.so", std::env::consts::ARCH);
@@ -66,7 +66,7 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     },
     Requirement {
         tier: Tier::Full,
-        tests: &["e2e::containers::"],
+        tests: &["e2e::deployment::containers::"],
         provide: |engine| Ok(variables(engine.insert(Engine::start()?).environment())),
     },
     Requirement {
@@ -104,7 +104,7 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     Requirement {
         tier: Tier::Default,
         tests: &[
-            "e2e::released::",
+            "e2e::operations::released::",
             "the_pages_are_typed_word_for_word",
             "schemathesis_finds_the_document_true",
         ],
@@ -120,22 +120,27 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     },
     Requirement {
         tier: Tier::Default,
-        tests: &["e2e::access_issuers_real::"],
+        tests: &["e2e::authentication::real_providers::"],
         provide: |_| Ok(variables([tools::identity_providers()?])),
     },
     Requirement {
         tier: Tier::Default,
-        tests: &["e2e::chart::", "e2e::deploy::", "e2e::files::", "a_generated_python_client"],
+        tests: &[
+            "e2e::deployment::chart::",
+            "e2e::deployment::helm::",
+            "e2e::interfaces::files::",
+            "a_generated_python_client",
+        ],
         provide: |_| Ok(variables([("STRONGROOM_PYTHON", tools::python()?)])),
     },
     Requirement {
         tier: Tier::Default,
-        tests: &["e2e::crosscheck::", "e2e::python_client::"],
+        tests: &["e2e::keys::crosscheck::", "e2e::interfaces::python_client::"],
         provide: |_| Ok(variables([("STRONGROOM_CLIENT_PYTHON", tools::client_python()?)])),
     },
     Requirement {
         tier: Tier::Default,
-        tests: &["e2e::audit_sinks::", "e2e::audit_witnesses::", "an_export_verifies_elsewhere"],
+        tests: &["e2e::audit::sinks::", "e2e::audit::witnesses::", "an_export_verifies_elsewhere"],
         provide: |_| Ok(variables(tools::audit_readers()?)),
     },
 ];

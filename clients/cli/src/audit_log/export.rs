@@ -13,12 +13,12 @@ use merkle_log::proof::Inclusion;
 use merkle_log::{Checkpoint, Leaf, Tile};
 use wire::{AuditEntry, AuditStatus, Bytes64};
 
-use super::copies::from_any;
 use super::csv;
+use super::failover::from_any;
 use super::header::{BESIDE_TILES, Header};
 use crate::Failure;
-use crate::output::notice;
-use crate::target::Target;
+use crate::display::output::notice;
+use crate::display::target::Target;
 
 const TRIES: usize = 5;
 
@@ -190,7 +190,9 @@ async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, F
     ];
     let entries = from_any(client, async |node| node.audit_entries(&query).await).await?.entries;
     if entries.first().is_none_or(|first| first.leaf != next) {
-        return Err(Failure::local(format_args!("leaf {next} was pruned during the export: export again")));
+        return Err(Failure::local(format_args!(
+            "leaf {next} was pruned during the export: export again"
+        )));
     }
     Ok(entries)
 }

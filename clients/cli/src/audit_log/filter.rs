@@ -7,10 +7,10 @@ use client::Client;
 use model_types::{Action, TokenId};
 use wire::ListKeys;
 
-use super::copies::from_any;
+use super::failover::from_any;
 use crate::Failure;
-use crate::output::notice;
-use crate::token::secret::Secret;
+use crate::access::token::secret::Secret;
+use crate::display::output::notice;
 
 /// The maximum number of keys fetched to suggest a correction for a mistyped name.
 const KEYS_MAX: u32 = 1_000;

@@ -8,8 +8,8 @@ use trust::Loosening;
 use wire::PruneAudit;
 
 use crate::consent::{self, Signers};
+use crate::display::output::confirm;
 use crate::kit::operator_keys;
-use crate::output::confirm;
 use crate::{Failure, Global};
 
 #[derive(Args, Debug)]
@@ -31,7 +31,10 @@ pub struct Prune {
 impl Prune {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
         let Self { before, archived_sha256: archived, yes, signers } = self;
-        confirm(&format!("The leaves before {before} will be permanently deleted from every node."), yes)?;
+        confirm(
+            &format!("The leaves before {before} will be permanently deleted from every node."),
+            yes,
+        )?;
         let mut prune = PruneAudit {
             before,
             archived_sha256: archived.map(hex::encode),

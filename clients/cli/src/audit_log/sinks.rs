@@ -11,8 +11,8 @@ use wire::{
 
 use super::filter::{resolve_principal, warn_if_unknown_action};
 use crate::choice::one_of;
-use crate::output::{facts, notice, or_dash, rows};
-use crate::page::Page;
+use crate::display::output::{facts, notice, or_dash, rows};
+use crate::display::page::Page;
 use crate::{Failure, Global};
 
 #[derive(Debug, Subcommand)]

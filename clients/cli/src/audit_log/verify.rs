@@ -12,11 +12,11 @@ use serde::Serialize;
 use trust::{Operators, OperatorsLink, Pinned, Signature, Statement};
 use wire::SignedStatement;
 
-use super::extent::Extent;
 use super::header::{BESIDE_TILES, Header};
 use super::replay::{Earlier, Replay};
-use crate::output::{facts, notice};
-use crate::{Failure, Global, operators_pem, progress};
+use super::required_range::Extent;
+use crate::display::output::{facts, notice};
+use crate::{Failure, Global, admin::operators_pem, progress};
 
 /// The line length limit, well above the JSON size of the largest audit record.
 const LINE_MAX: u64 = 4 << 20;
@@ -92,7 +92,9 @@ impl Verify {
         // leaves.
         let log_key = Verifier::parse(self.log_key.as_ref().unwrap_or(&header.log_key).trim());
         if !log_key
-            .ok_or_else(|| Failure::local("the log key must be an Ed25519 key in the form `name+id+key`"))?
+            .ok_or_else(|| {
+                Failure::local("the log key must be an Ed25519 key in the form `name+id+key`")
+            })?
             .has_signed(&header.checkpoint)
         {
             return Err(Failure::local("the log key has not signed the checkpoint"));

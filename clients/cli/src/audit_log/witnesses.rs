@@ -4,8 +4,8 @@ use clap::Subcommand;
 use client::Client;
 use wire::{UpdateWitnesses, Witness, WitnessConfig, Witnesses};
 
-use crate::output::{notice, or_dash, rows};
-use crate::page::Table;
+use crate::display::output::{notice, or_dash, rows};
+use crate::display::page::Table;
 use crate::{Failure, Global};
 
 #[derive(Debug, Subcommand)]

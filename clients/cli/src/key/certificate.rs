@@ -6,7 +6,7 @@ use clap::{Args, ValueHint};
 use client::Client;
 use wire::{CsrRequest, SelfSigned, Span};
 
-use crate::{Failure, Global, brought, source};
+use crate::{Failure, Global, input::source, input::user_file};
 
 #[derive(Args, Debug)]
 pub struct Csr {
@@ -61,7 +61,7 @@ impl Certificate {
             client.self_signed_certificate(&name, body).await?
         } else if let Some(file) = store {
             // Send only the certificates: the file may also contain a private key.
-            let chain = files::pem::certificates(&brought::read(&file)?);
+            let chain = files::pem::certificates(&user_file::read(&file)?);
             client
                 .store_certificate(&name, chain.map_err(|why| source::unread(&file, why))?)
                 .await?

@@ -6,7 +6,7 @@ use wire::{
 };
 
 use crate::choice::one_of;
-use crate::values;
+use crate::input::values;
 
 #[derive(Args, Debug)]
 pub struct Create {

@@ -7,7 +7,7 @@ use client::Client;
 use wire::{Key, ScheduleDestruction, Span, Time};
 
 use super::{Target, show};
-use crate::output::{confirm, count, notice};
+use crate::display::output::{confirm, count, notice};
 use crate::{Failure, Global};
 
 #[derive(Args, Debug)]

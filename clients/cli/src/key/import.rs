@@ -17,11 +17,11 @@ use wire::{
 };
 
 use super::show;
-use crate::brought::Written;
 use crate::choice::one_of;
-use crate::output::notice;
-use crate::target::STANDARD;
-use crate::{Failure, Global, source, values};
+use crate::display::output::notice;
+use crate::display::target::STANDARD;
+use crate::input::user_file::Written;
+use crate::{Failure, Global, input::source, input::values};
 
 #[derive(Args, Debug)]
 pub struct Import {

@@ -2,7 +2,7 @@
 
 use wire::{Algorithm, Key, Scheme, Word};
 
-use crate::output::notice;
+use crate::display::output::notice;
 
 pub(super) fn warn(key: &Key) {
     let Word::Known(algorithm) = key.algorithm else { return };

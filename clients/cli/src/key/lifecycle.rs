@@ -7,8 +7,8 @@ use client::{Client, Error};
 use wire::{CompromiseRequest, Key, Time, Version};
 
 use super::Target;
-use crate::output::confirm;
-use crate::{Failure, values};
+use crate::display::output::confirm;
+use crate::{Failure, input::values};
 
 #[derive(Args, Debug)]
 pub struct Deactivate {

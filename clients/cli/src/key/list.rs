@@ -9,9 +9,9 @@ use wire::{Algorithm, Key, KeyOrder, KeyState, ListKeys};
 
 use super::show::labels;
 use crate::choice::one_of;
-use crate::format::Format;
-use crate::output::{notice, or_dash, rows};
-use crate::page::Table;
+use crate::display::format::Format;
+use crate::display::output::{notice, or_dash, rows};
+use crate::display::page::Table;
 use crate::{Failure, Global};
 
 const ON_A_TERMINAL: u32 = 200;

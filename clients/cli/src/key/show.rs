@@ -5,8 +5,8 @@ use std::io::IsTerminal;
 
 use wire::{Compromise, Key, KeyState, Rotation, Time, Transition, Version, Versions};
 
-use crate::output::{facts, or_dash, rows};
-use crate::page::{Page, Table};
+use crate::display::output::{facts, or_dash, rows};
+use crate::display::page::{Page, Table};
 use crate::{Failure, Global};
 
 pub(super) fn key(global: &Global, key: &Key) -> Result<(), Failure> {
@@ -83,7 +83,7 @@ fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
         ("uses", text(used.and(Some(key.usage.uses)))),
         ("bytes", text(used.and(Some(key.usage.bytes)))),
         ("last used", text(used)),
-        ("wrapped material", key.remains.as_ref().map(crate::remains::describe)),
+        ("wrapped material", key.remains.as_ref().map(crate::display::remains::describe)),
         ("policy only", text(key.policy_only.then_some(true))),
     ]
 }

@@ -13,10 +13,10 @@ use wire::{
 
 use super::show;
 use crate::choice::one_of;
-use crate::delivery::{Out, made_by};
-use crate::output::{facts, warn_if_compromised};
-use crate::target::STANDARD;
-use crate::{Failure, Global, brought, source};
+use crate::display::binary::{Out, made_by};
+use crate::display::output::{facts, warn_if_compromised};
+use crate::display::target::STANDARD;
+use crate::{Failure, Global, input::source, input::user_file};
 
 #[derive(Args, Debug)]
 pub struct Export {
@@ -113,7 +113,7 @@ impl Backup {
 
 impl Restore {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
-        let backup = brought::bytes(&self.file, "backup")?;
+        let backup = user_file::bytes(&self.file, "backup")?;
         if backup.0.len() > KEY_BACKUP_MAX {
             let got = backup.0.len();
             let why = format_args!(
@@ -128,7 +128,7 @@ impl Restore {
 /// Reads a recipient's public key in the raw form that the API expects, unpacking a
 /// `SubjectPublicKeyInfo` if needed.
 fn recipient(file: &Path) -> Result<Bytes64, Failure> {
-    let given = brought::public_key(file)?;
+    let given = user_file::public_key(file)?;
     let unpacked =
         Algorithm::ALL.iter().find_map(|it| Some((*it, PublicKey::from_spki(*it, &given.0)?)));
     let raw = unpacked.as_ref().map_or(&given.0[..], |(_, key)| key.raw());

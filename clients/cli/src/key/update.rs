@@ -7,8 +7,8 @@ use client::{Client, Place};
 use wire::{LimitsPatch, Patch, RotationPatch, Span, Time, UpdateKey};
 
 use super::show;
-use crate::output::notice;
-use crate::{Failure, Global, values};
+use crate::display::output::notice;
+use crate::{Failure, Global, input::values};
 
 #[derive(Args, Debug)]
 pub struct Update {

@@ -11,7 +11,7 @@ use serde::Serialize;
 use wire::KekState;
 
 use super::shares::{combine, hex_id};
-use crate::output::facts;
+use crate::display::output::facts;
 use crate::{Failure, Global};
 
 #[derive(Args, Debug)]
@@ -51,7 +51,9 @@ impl Drill {
         let id = hex_id(&kit);
         let kits = client.recovery_kits().await?;
         let shown = kits.into_iter().find(|shown| shown.id == id).ok_or_else(|| {
-            Failure::local(format_args!("the recovery kit {id} is not registered with this cluster"))
+            Failure::local(format_args!(
+                "the recovery kit {id} is not registered with this cluster"
+            ))
         })?;
         if !shown.escrow.iter().any(|escrow| escrow.state == KekState::Active) {
             return Err(Failure::local("the active epoch is not wrapped to this kit"));

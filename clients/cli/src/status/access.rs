@@ -6,8 +6,8 @@ use client::{Client, Error, Place};
 use model_types::Right;
 use wire::{Binding, Code, Minting, NamespaceState, Page, Time, TokenRole, Word};
 
-use crate::output::{count, some_of};
-use crate::{issuer, token};
+use crate::display::output::{count, some_of};
+use crate::{access::issuer, access::token};
 
 /// The time limit for each query. The warnings are optional, so slow queries are abandoned.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -55,8 +55,10 @@ pub(super) async fn warnings(client: &Client) -> Vec<String> {
     lines.extend(issuers.iter().flat_map(issuer::warnings));
     lines.extend(policies.iter().filter(|policy| policy.is_unreadable).map(|policy| {
         let id = &policy.id;
-        format!("the policy {id} of the cluster is unreadable and denies almost every request: \
-             replace or delete it")
+        format!(
+            "the policy {id} of the cluster is unreadable and denies almost every request: \
+             replace or delete it"
+        )
     }));
     let frozen = namespaces.into_iter().filter(|it| it.state == NamespaceState::Frozen);
     let frozen = some_of(&frozen.map(|it| it.name).collect::<Vec<_>>());

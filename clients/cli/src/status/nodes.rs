@@ -6,8 +6,8 @@ use client::{Client, Error};
 use serde::Serialize;
 use wire::{ClusterStatus, Health, Role};
 
-use crate::output::{or_dash, rows};
-use crate::page::Table;
+use crate::display::output::{or_dash, rows};
+use crate::display::page::Table;
 use crate::{Failure, Global};
 
 /// The time limit for each request, so that a hung node does not block the output.

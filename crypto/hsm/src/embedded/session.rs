@@ -10,9 +10,9 @@ use super::state::State;
 use crate::contract::Session;
 use crate::error::HsmError;
 use crate::fault::Fault;
+use crate::kek::memory_kek::{self, MemoryKek};
 use crate::keys::{KekId, MadeEpoch, NodeKeys};
 use crate::lock::lock;
-use crate::memory_kek::{self, MemoryKek};
 
 pub(super) struct EmbeddedSession(Arc<Mutex<State>>);
 

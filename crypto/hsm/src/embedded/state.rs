@@ -12,8 +12,8 @@ use super::file::TokenFile;
 use super::node::Node;
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
+use crate::kek::memory_kek::MemoryKek;
 use crate::keys::KekId;
-use crate::memory_kek::MemoryKek;
 
 pub(super) struct State {
     file: TokenFile,

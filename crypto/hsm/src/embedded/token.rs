@@ -14,7 +14,7 @@ use crate::error::OpenError;
 use crate::fault::Fault;
 use crate::info::Info;
 use crate::lock::lock;
-use crate::report::Finding;
+use crate::probe::report::Finding;
 
 pub(crate) struct Token(Arc<Mutex<State>>);
 

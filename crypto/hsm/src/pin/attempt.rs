@@ -6,8 +6,8 @@ use std::path::Path;
 use argon2::Error;
 use secrecy::SecretString;
 
-use super::tries::{Mark, NotAgain, Salt, Tries};
-use super::tries_file::TriesFile;
+use super::history::{Mark, NotAgain, Salt, Tries};
+use super::history_file::TriesFile;
 use crate::config::RefusedPin;
 use crate::error::OpenError;
 use crate::slow_hash::{Cost, slow_hash};

@@ -17,9 +17,9 @@ use super::shares;
 use super::templates::kek as template;
 use super::templates::object::{self, Storage};
 use super::templates::optional;
-use crate::canary;
 use crate::error::HsmError;
 use crate::fault::Fault;
+use crate::kek::canary;
 use crate::keys::{KekId, MadeEpoch};
 
 #[derive(Default)]
@@ -172,7 +172,8 @@ fn are_equal(objects: &Objects, one: ObjectHandle, other: ObjectHandle) -> bool 
 
 fn can_seal(ivs: IvSource) -> Result<(), Fault> {
     if ivs == IvSource::Repeated {
-        let what = "it uses an IV twice, so no key is wrapped with it: replace the token".to_owned();
+        let what =
+            "it uses an IV twice, so no key is wrapped with it: replace the token".to_owned();
         return Err(Fault::Final(HsmError::Refused(what)));
     }
     Ok(())

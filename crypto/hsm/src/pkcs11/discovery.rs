@@ -16,9 +16,9 @@ use super::faults::unusable;
 use super::profile::{DeviceProfile, Enforcement, IvSource, KekPlace};
 use super::templates::{kek, optional};
 use super::{cipher, stored_keks};
-use crate::accept::Accept;
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
+use crate::weakness::Accept;
 
 /// The mechanisms that every device must support.
 const REQUIRED: [MechanismType; 4] = [
@@ -164,7 +164,9 @@ fn test_ivs(raw: &Raw, ivs: IvSource) -> Result<Trial, OpenError> {
     Ok(match tested {
         Ok((true, true)) => Trial::Works(enforcement),
         Ok((true, false)) => Trial::Repeats(enforcement),
-        Ok((false, _)) => Trial::Fails("decryption does not return the original plaintext".to_owned()),
+        Ok((false, _)) => {
+            Trial::Fails("decryption does not return the original plaintext".to_owned())
+        }
         Err(error) => Trial::Fails(error.to_string()),
     })
 }

@@ -17,9 +17,9 @@ use super::profile::{DeviceProfile, Enforcement, KekPlace, UnwrapForm};
 use super::shares::wrap_to;
 use super::templates::object::Storage;
 use super::templates::{attack, kek};
-use crate::accept::Accept;
 use crate::error::HsmError;
 use crate::fault::Fault;
+use crate::weakness::Accept;
 
 /// The OAEP hashes to try, in order of preference.
 const HASHES: [Hash; 2] = [Hash::Sha256, Hash::Sha1];

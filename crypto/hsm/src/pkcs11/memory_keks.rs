@@ -18,8 +18,8 @@ use super::templates::kek as template;
 use super::templates::node_key::Role;
 use crate::error::HsmError;
 use crate::fault::Fault;
+use crate::kek::memory_kek::MemoryKek;
 use crate::keys::KekId;
-use crate::memory_kek::MemoryKek;
 
 pub(super) fn accept(
     objects: &Objects,

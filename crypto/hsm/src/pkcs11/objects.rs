@@ -96,9 +96,9 @@ impl Objects {
         };
         match expected.iter().find(|attribute| !is_right(attribute)) {
             None => Ok(()),
-            Some(attribute) => Err(Fault::Final(HsmError::Refused(format!(
-                "{what} must have {attribute:?}"
-            )))),
+            Some(attribute) => {
+                Err(Fault::Final(HsmError::Refused(format!("{what} must have {attribute:?}"))))
+            }
         }
     }
 }

@@ -17,7 +17,7 @@ use super::token::Token;
 use super::{cipher, node_keys};
 use crate::error::HsmError;
 use crate::fault::Fault;
-use crate::report::Finding;
+use crate::probe::report::Finding;
 
 const ROUNDS: u32 = 200;
 /// A token whose unwrap takes longer than this is reported as slow, because every key cache miss

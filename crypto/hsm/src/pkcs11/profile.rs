@@ -10,9 +10,9 @@ use std::fmt;
 use crypto::share::Hash;
 use crypto::wrapped::Suite;
 
-use crate::accept::Accept;
 use crate::error::HsmError;
 use crate::metrics::REPLACE;
+use crate::weakness::Accept;
 
 #[derive(Clone, Debug)]
 pub(super) struct DeviceProfile {

@@ -21,8 +21,8 @@ use super::templates::node_key::Role;
 use super::{cipher, memory_keks, node_keys};
 use crate::contract::Session;
 use crate::fault::Fault;
+use crate::kek::memory_kek;
 use crate::keys::{KekId, MadeEpoch, NodeKeys};
-use crate::memory_kek;
 
 pub(super) struct TokenSession {
     library: Arc<Library>,

@@ -4,9 +4,9 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::profile::{DeviceProfile, KekPlace};
+use crate::kek::memory_kek::MemoryKek;
 use crate::keys::KekId;
 use crate::lock::lock;
-use crate::memory_kek::MemoryKek;
 
 pub(super) struct Shared {
     creation: Mutex<()>,

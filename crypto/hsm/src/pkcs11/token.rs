@@ -10,13 +10,13 @@ use super::library::Library;
 use super::login::Login;
 use super::session::TokenSession;
 use super::shared::Shared;
-use crate::accept::Accept;
 use crate::config::Pkcs11Config;
 use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::error::OpenError;
 use crate::fault::Fault;
 use crate::info::Info;
 use crate::pin::Pins;
+use crate::weakness::Accept;
 
 /// A PKCS#11 token that is open and logged in.
 pub(crate) struct Token {

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::call;
 use super::queue::Queue;
-use crate::canary;
 use crate::error::HsmError;
 use crate::fault::Fault;
-use crate::known_keys::KnownKeys;
+use crate::kek::canary;
+use crate::kek::known_keys::KnownKeys;
 use crate::metrics::Operation;
 
 /// How long the health check waits for an answer.

@@ -5,7 +5,7 @@ use std::time::Instant;
 use crate::contract::Session;
 use crate::error::HsmError;
 use crate::fault::Fault;
-use crate::worker::Worker;
+use crate::pool::worker::Worker;
 
 pub(super) struct Job {
     deadline: Instant,

@@ -45,7 +45,11 @@ impl Size {
         reduction.since = Some(Instant::now());
         let workers = self.configured - reduction.workers;
         WORKERS.set(workers);
-        tracing::warn!(workers, what, "the token allows no more sessions: continuing with fewer workers");
+        tracing::warn!(
+            workers,
+            what,
+            "the token allows no more sessions: continuing with fewer workers"
+        );
         true
     }
 

@@ -13,7 +13,7 @@ use super::size::Size;
 use super::thread;
 use crate::contract::Hsm;
 use crate::lock::lock;
-use crate::worker::Worker;
+use crate::pool::worker::Worker;
 
 /// The limit on stuck worker threads, as a multiple of the configured pool size.
 pub(super) const STUCK_FACTOR: usize = 3;

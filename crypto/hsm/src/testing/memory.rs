@@ -15,9 +15,9 @@ use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::error::HsmError;
 use crate::fault::Fault;
 use crate::info::Info;
+use crate::kek::memory_kek::{self, MemoryKek};
 use crate::keys::{KekId, MadeEpoch, NodeKeys};
 use crate::lock::lock;
-use crate::memory_kek::{self, MemoryKek};
 use crate::slot::Slot;
 use crate::spki;
 

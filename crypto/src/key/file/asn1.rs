@@ -3,7 +3,7 @@
 use model_types::{Algorithm, Family};
 
 use super::decoded::{DecodedKey, KeyFileError, KeyUsage};
-use crate::der::{self, BIT_STRING, OCTET_STRING, OID, Reader, SEQUENCE};
+use crate::encoding::der::{self, BIT_STRING, OCTET_STRING, OID, Reader, SEQUENCE};
 use crate::key::identifier;
 
 const RSA: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01";

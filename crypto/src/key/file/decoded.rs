@@ -3,7 +3,7 @@
 use model_types::{Algorithm, KeyFormat};
 
 use crate::SecretBytes;
-use crate::der::Reader;
+use crate::encoding::der::Reader;
 use crate::key::ecdsa::sec1;
 use crate::key::pkcs8::pkcs8;
 use crate::key::{Key, secret};

@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 use zeroize::Zeroizing;
 
 use super::decoded::{DecodedKey, KeyFileError, KeyUsage};
-use crate::der;
+use crate::encoding::der;
 use crate::key::identifier::names;
 use crate::key::row;
 

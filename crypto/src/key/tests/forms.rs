@@ -4,7 +4,7 @@ use model_types::{Algorithm, Encoding, Family, KeyFormat, Scheme};
 use proptest::prelude::*;
 
 use super::{Damage, bytes, key, keys, plain};
-use crate::der::{self, OCTET_STRING, element, sequence};
+use crate::encoding::der::{self, OCTET_STRING, element, sequence};
 use crate::key::pkcs8::pkcs8;
 use crate::key::{Key, PublicKey, Signed, ecdsa, identifier, mldsa, mlkem, spki_of_pem};
 

@@ -25,7 +25,10 @@ impl File {
     }
 
     fn private(key: &Key) -> Self {
-        Self::of(crate::pem::encode("PRIVATE KEY", &plain(&key.export(KeyFormat::Pkcs8).unwrap())))
+        Self::of(crate::encoding::pem::encode(
+            "PRIVATE KEY",
+            &plain(&key.export(KeyFormat::Pkcs8).unwrap()),
+        ))
     }
 }
 

@@ -4,10 +4,10 @@ use cedar_policy_core::ast::{BinaryOp, Expr, ExprKind, PrincipalOrResourceConstr
 use model_types::{Right, RightGroup};
 
 use super::expression::{elements, entity, evaluate, variable};
+use crate::attributes::Mentions;
 use crate::entities::parts;
 use crate::groups::{ASSIGN_ROLE, EFFECT_GROUPS, is_in};
 use crate::head::Principals;
-use crate::mentions::Mentions;
 use crate::policy::Policy;
 use crate::statement::{Effect, Statement};
 use crate::syntax::{Fault, start};

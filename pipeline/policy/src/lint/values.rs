@@ -6,9 +6,9 @@ use model_types::{
 };
 
 use super::expression::{Term, argument_of, attribute, compared, entity, string, variable};
+use crate::attributes::Mentions;
 use crate::check::impossible;
 use crate::entities::{Type, parts};
-use crate::mentions::Mentions;
 use crate::syntax::Fault;
 
 const PRINCIPAL_ATTRIBUTES: [&str; 3] = ["issuer", "subject", "name"];

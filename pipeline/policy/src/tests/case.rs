@@ -10,7 +10,7 @@ use model_types::{
 
 use crate::{
     Caller, Context, KeyFacts, Kind, Match, NamespaceFacts, Policy, Question, Resource, Rules,
-    Verdict, decide, whole,
+    Verdict, decide, reference,
 };
 
 pub(super) const TOKEN: &str = "0123456789abcdef0123456789abcdef";
@@ -101,7 +101,7 @@ impl Case {
     #[track_caller]
     pub(super) fn verdict(&self) -> Verdict {
         let verdict = decide(&self.question());
-        assert!(whole::agrees(&self.question(), &verdict), "{verdict:?}");
+        assert!(reference::agrees(&self.question(), &verdict), "{verdict:?}");
         verdict
     }
 

@@ -12,7 +12,7 @@ use model_types::{
 use super::case::{labels, only, policy};
 use crate::{
     Caller, Context, KeyFacts, Kind, NamespaceFacts, Policy, Question, Resource, Rules, Verdicts,
-    decide, whole,
+    decide, reference,
 };
 
 /// The number of decisions before the test generates a new random state.
@@ -124,7 +124,7 @@ fn slices_and_kept_verdicts_agree_with_the_whole_set() {
             let (sliced, kept) = (decide(&question), verdicts.decide(&question));
             for verdict in [&sliced, &kept] {
                 assert!(
-                    whole::agrees(&question, verdict),
+                    reference::agrees(&question, verdict),
                     "POLICY_SEED={seed}: {verdict:?} for {question:#?}"
                 );
             }
@@ -147,7 +147,10 @@ fn slices_and_kept_verdicts_agree_with_the_whole_set() {
         ("erred", erred, 50),
     ] {
         println!("FIGURE policy_{name} = {count}");
-        assert!(count * one_in >= decisions, "too few decisions are {name} for the test to be meaningful");
+        assert!(
+            count * one_in >= decisions,
+            "too few decisions are {name} for the test to be meaningful"
+        );
     }
 }
 

@@ -7,7 +7,7 @@ use super::Store;
 use crate::metrics::STATE_REBASES;
 use crate::snapshots::SnapshotFile;
 use crate::state::freeze::Frozen;
-use crate::state::loaded::Loaded;
+use crate::state::open_generation::Loaded;
 
 /// Once at most this many changed keys remain, the rebase finishes under the write lock.
 const HIDDEN_AT_ONCE: usize = 64;

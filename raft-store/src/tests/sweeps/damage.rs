@@ -5,8 +5,8 @@
 //! records than its peers, or participate in Raft after losing a vote or an acknowledged entry.
 
 mod case;
+mod fixture;
 mod leaves;
-mod scene;
 
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use wal::fault::Random;
 
 use self::case::{Case, Damage, Verdict};
-use self::scene::Scene;
+use self::fixture::Scene;
 use super::size;
 
 #[derive(Clone, Debug, Default)]
@@ -137,7 +137,7 @@ async fn who_does_not_ask_the_others_forgets() {
     let case =
         Case { kind: "the whole disk", damage: Damage::OlderCopy, path: PathBuf::new(), at: 0 };
     let expected = crate::OpenError::WentBack { knows: String::new(), what: String::new() };
-    assert_eq!(scene.judge(&case).await, Verdict::Refused(scene::name(&expected)));
+    assert_eq!(scene.judge(&case).await, Verdict::Refused(fixture::name(&expected)));
     scene.cluster.hide(true);
     assert_eq!(scene.judge(&case).await, Verdict::Forgot);
 }

@@ -177,7 +177,8 @@ impl CrashImage {
             fs::create_dir_all(&dir).expect("a directory");
             for (name, bytes) in files {
                 let path = dir.join(name);
-                fs::create_dir_all(path.parent().expect("the value is present")).expect("a directory");
+                fs::create_dir_all(path.parent().expect("the value is present"))
+                    .expect("a directory");
                 fs::write(path, bytes).expect("write succeeds");
             }
         }
@@ -404,7 +405,8 @@ fn tree(dir: &Path) -> Tree {
             if path.is_dir() {
                 open.push(path);
             } else if let Ok(bytes) = fs::read(&path) {
-                let name = path.strip_prefix(dir).expect("the path is under the directory").to_path_buf();
+                let name =
+                    path.strip_prefix(dir).expect("the path is under the directory").to_path_buf();
                 found.insert(name, bytes);
             }
         }

@@ -11,9 +11,9 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
 
 use super::outcome::{outcome, refusal};
+use crate::channel::Caller;
 use crate::error::Refusal;
 use crate::frame::{Kind, invalid};
-use crate::lane::Caller;
 use crate::link::{Reader, Writer};
 use crate::service::Service;
 use crate::session::Session;
@@ -106,7 +106,9 @@ impl CallHandler<'_> {
                     let (kind, payload) = refusal(&Refusal::Busy);
                     Reply { id: frame.id, kind, payload, _permit: None }
                 }
-                (kind, Some(_)) => return Err(invalid(&format!("unexpected {kind:?} frame from a client"))),
+                (kind, Some(_)) => {
+                    return Err(invalid(&format!("unexpected {kind:?} frame from a client")));
+                }
             };
             if replies.send(reply).await.is_err() {
                 return Ok(());

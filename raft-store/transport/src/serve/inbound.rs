@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use tokio_util::sync::CancellationToken;
 
-use crate::lane::NodeId;
+use crate::channel::NodeId;
 
 /// The maximum number of inbound connections per member: one per channel, plus a margin for stale
 /// ones.

@@ -8,9 +8,9 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::outcome::outcome;
+use crate::channel::Caller;
 use crate::frame::{Kind, invalid};
 use crate::incoming::Incoming;
-use crate::lane::Caller;
 use crate::link::{Reader, Writer};
 use crate::service::Service;
 use crate::session::Session;

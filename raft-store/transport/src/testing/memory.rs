@@ -16,10 +16,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::mpsc;
 use tokio_util::io::InspectWriter;
 
+use crate::channel::Lane;
 use crate::error::SetupError;
 use crate::frame::invalid;
 use crate::identity::{Identity, Roster};
-use crate::lane::Lane;
 use crate::link::{ByteStream, Link};
 use crate::options::Options;
 use crate::peers::Peers;

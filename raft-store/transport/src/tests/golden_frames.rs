@@ -6,9 +6,9 @@ use golden::{Codec, Decoded, Suite};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::channel::Lane;
 use crate::error::Refusal;
 use crate::frame::{Frame, FrameReader, FrameWriter, Kind, Welcome};
-use crate::lane::Lane;
 
 const CHANNELS: [(&str, Lane); Lane::ALL.len()] = [
     ("raft", Lane::Raft),

@@ -7,10 +7,10 @@ use model_types::{Name, Time};
 use pipeline::{Caller, Credential, Error, Invocation, Seen, Sight, verify_jwt};
 
 use super::config::certificates_of;
-use crate::given::invalid;
 use crate::messages::{CheckCredential, CredentialCheck};
+use crate::render;
 use crate::service::Access;
-use crate::shown;
+use crate::validate::invalid;
 
 /// The maximum number of characters of a claim to quote in a rejection reason.
 const QUOTE_MAX: usize = 300;
@@ -159,7 +159,7 @@ fn accepted(caller: &Caller, name: &Name, warning: Option<String>) -> Credential
         principal: Some(caller.principal.to_string()),
         groups: caller.subject.groups().iter().map(|id| format!("group:{id}")).collect(),
         mfa: caller.subject.mfa(),
-        expires_at: caller.expires_at.map(shown::time),
+        expires_at: caller.expires_at.map(render::time),
         warnings: shadowed.or(warning).into_iter().collect(),
     }
 }

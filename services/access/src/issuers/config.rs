@@ -15,8 +15,8 @@ use pipeline::{Error, MACHINES};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 
-use crate::given::{self, invalid};
 use crate::messages::{IssuerOptions, PutIssuer};
+use crate::validate::{self, invalid};
 
 const HOUR: Span = Span::from_hours(1);
 const DAY: Span = Span::from_hours(24);
@@ -134,7 +134,7 @@ fn jwts(asked: &PutIssuer) -> Result<JwtIssuer, Error> {
         url: line("url", &url.unwrap_or_default(), SINK_TEXT_MAX)?,
         audiences,
         algorithms: algorithms.iter().copied().collect(),
-        max_age: given::span("max_age", asked.max_age, HOUR, Span::from_hours(24 * 366))?,
+        max_age: validate::span("max_age", asked.max_age, HOUR, Span::from_hours(24 * 366))?,
         subject_claim: line(
             "subject.claim",
             subject.claim.as_deref().unwrap_or("sub"),
@@ -146,14 +146,14 @@ fn jwts(asked: &PutIssuer) -> Result<JwtIssuer, Error> {
         mfa_amr: words("mfa.amr", &mfa.amr)?,
         mfa_acr: words("mfa.acr", &mfa.acr)?,
     };
-    let stale_for = given::span("stale_for", asked.stale_for, DAY, Span::from_hours(24 * 30))?;
+    let stale_for = validate::span("stale_for", asked.stale_for, DAY, Span::from_hours(24 * 30))?;
     let fetching = Fetching {
         jwks_url: asked
             .jwks_url
             .as_deref()
             .map(|it| line("jwks_url", it, SINK_TEXT_MAX))
             .transpose()?,
-        refresh: given::span(
+        refresh: validate::span(
             "refresh",
             asked.refresh,
             REFRESH.min(Span((stale_for.0 / 2).max(1_000))),

@@ -7,7 +7,7 @@ use values::Span;
 
 use super::warnings::warnings;
 use crate::messages::{self, IssuerGroups, IssuerLogin, IssuerMfa, IssuerSubject, KeysState};
-use crate::shown;
+use crate::render;
 
 pub(super) fn show(
     issuer: &Issuer,
@@ -37,7 +37,7 @@ pub(super) fn show(
         audiences: rules.into_iter().flat_map(|it| it.audiences.iter().cloned()).collect(),
         keys: keys.iter().map(identity::write_key).collect(),
         keys_state: fetching.map(|_| KeysState {
-            fetched_at: succeeded_at.map(shown::time),
+            fetched_at: succeeded_at.map(render::time),
             by: by.0,
             error,
         }),

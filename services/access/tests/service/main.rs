@@ -2,11 +2,10 @@
 
 mod bindings;
 mod escalation;
-mod explain;
+mod analysis;
 mod issuer;
 mod issuer_checks;
-mod machines;
 mod namespaces;
 mod policies;
 mod support;
-mod tokens;
+mod credentials;

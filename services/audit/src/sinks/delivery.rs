@@ -12,9 +12,9 @@ use tokio::time::sleep;
 use values::AuditEntry;
 
 use super::{filter, options};
-use crate::ledger::Ledger;
 use crate::metrics::SINK_MISSED;
 use crate::peer_protocol::Outside;
+use crate::service::Ledger;
 use crate::workers::{Attempts, Failure, LOOK};
 
 /// A batch ends once it exceeds this size. Even encoded as OTLP, it stays below nginx's default

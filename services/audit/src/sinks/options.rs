@@ -8,8 +8,8 @@ use outbound::{LogFile, Outlet, Remote, Unfit, Url};
 use pipeline::Error;
 use values::{Patch, SinkKind, SyslogFraming};
 
-use crate::ledger::Options;
 use crate::messages::{SinkOptions, SinkOptionsPatch, SinkTransport};
+use crate::service::Options;
 
 const ROTATE_BYTES: u64 = 100 << 20;
 const KEEP: u32 = 5;

@@ -10,9 +10,9 @@ use model_types::{NodeId, Revision};
 use pipeline::Error;
 
 use super::delivery::deliver;
-use crate::ledger::{Ledger, lock, soon};
 use crate::metrics::{SINK_LAG, SINKS_FAILING};
 use crate::peer_protocol::Message;
+use crate::service::{Ledger, lock, soon};
 use crate::workers::{LOOK, Workers};
 
 /// This node's delivery position for each sink, keyed by the revision at which the sink's position

@@ -26,13 +26,13 @@ use tokio::time::Instant;
 
 use super::folder::{Folder, Hashed};
 use super::stream::{BUILD, Backups, not_exported};
-use crate::condition::{Condition, Setting};
 use crate::handles::Handles;
 use crate::lock::lock;
-use crate::messenger::Messenger;
 use crate::metrics::{BACKUP_FAILURES, BACKUP_INTERVAL, BACKUP_LAST_VERIFIED, BACKUP_SECONDS};
+use crate::peer::client::Messenger;
 use crate::protocol::{BackupStatus, Message, Reply, Verified};
-use crate::surveyor::FAN_OUT;
+use crate::status::condition::{Condition, Setting};
+use crate::status::poller::FAN_OUT;
 
 const LOOK: Duration = Duration::from_secs(2);
 const CATCH_UP: Duration = Duration::from_secs(30);
@@ -166,7 +166,9 @@ impl ScheduledBackups {
     /// Starts a backup at the leader's request, without waiting for it to finish.
     pub(crate) fn begin(&self) -> Result<(), Error> {
         let schedule = self.0.schedule.get();
-        let schedule = schedule.ok_or_else(|| Error::WrongState("this node has no backup schedule".into()))?.clone();
+        let schedule = schedule
+            .ok_or_else(|| Error::WrongState("this node has no backup schedule".into()))?
+            .clone();
         if std::mem::replace(&mut lock(&self.0.status).running, true) {
             return Err(Error::WrongState("a backup is already running".into()));
         }
@@ -177,7 +179,11 @@ impl ScheduledBackups {
             status.running = false;
             match made {
                 Ok(made) => {
-                    tracing::info!(index = made.index, bytes = made.bytes, "a scheduled backup finished");
+                    tracing::info!(
+                        index = made.index,
+                        bytes = made.bytes,
+                        "a scheduled backup finished"
+                    );
                     status.last = Some(made);
                     status.failed = None;
                     publish(status.last);

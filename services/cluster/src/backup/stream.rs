@@ -19,10 +19,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
 use transport::Bytes;
 
-use crate::condition::Condition;
 use crate::handles::Handles;
-use crate::messenger::Messenger;
 use crate::metrics::{BACKUP_STREAMS, Download};
+use crate::peer::client::Messenger;
+use crate::status::condition::Condition;
 
 /// The limit on concurrent backups per node. Each backup builds and reads a full snapshot.
 const AT_ONCE: usize = 2;
@@ -178,7 +178,10 @@ impl Pipe {
             match self.sender.try_send(piece) {
                 Ok(()) => return Ok(()),
                 Err(TrySendError::Closed(_)) => {
-                    return Err(io::Error::new(io::ErrorKind::BrokenPipe, "the caller disconnected"));
+                    return Err(io::Error::new(
+                        io::ErrorKind::BrokenPipe,
+                        "the caller disconnected",
+                    ));
                 }
                 Err(TrySendError::Full(_)) if began.elapsed() > STALL => {
                     return Err(io::Error::new(

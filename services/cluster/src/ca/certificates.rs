@@ -22,12 +22,12 @@ use x509_parser::pem::Pem;
 use zeroize::Zeroizing;
 
 use super::authority;
+use super::name_validation::Vetting;
 use super::names::wanted;
-use super::vetting::Vetting;
-use crate::condition::{Condition, Setting};
 use crate::handles::Handles;
-use crate::messenger::{Leader, Messenger, PATIENCE};
+use crate::peer::client::{Leader, Messenger, PATIENCE};
 use crate::protocol::{Message, Reply, unexpected};
+use crate::status::condition::{Condition, Setting};
 
 const RETRY: Duration = Duration::from_millis(250);
 /// How often to check whether the certificate needs renewal, for example after a CA rotation.
@@ -113,8 +113,10 @@ impl Certificates {
                     due = renewal_at(&fresh.chain_pem).unwrap_or(0);
                     issued = Some(fresh.chain_pem.clone());
                     if due <= self.handles.local.now().0 / 1000 {
-                        tracing::error!("the newly issued certificate is already due for renewal: check the \
-                             clocks");
+                        tracing::error!(
+                            "the newly issued certificate is already due for renewal: check the \
+                             clocks"
+                        );
                         tokio::time::sleep(MISTAKEN).await;
                     }
                     self.issued.send_replace(Some(Arc::new(fresh)));

@@ -74,7 +74,7 @@ fn host(address: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::signed::{member, statement};
+    use crate::test_members::{member, statement};
 
     #[test]
     fn a_member_is_allowed_its_own_names_and_the_listed_ones() {

@@ -93,7 +93,9 @@ impl Authorities {
                 let until = Instant::now() + PATIENCE;
                 match self.handles.system.commit(AdvanceAuthority, until).await {
                     Ok(()) => tracing::info!("the CA rotation advanced to its next stage"),
-                    Err(error) => tracing::debug!(%error, "failed to advance the CA rotation; will retry"),
+                    Err(error) => {
+                        tracing::debug!(%error, "failed to advance the CA rotation; will retry")
+                    }
                 }
             }
         }

@@ -5,7 +5,7 @@ use model_types::NodeId;
 use pipeline::{Error, active_epoch};
 use tokio::time::Instant;
 
-use super::renewal::{Renewal, next_keys};
+use super::bulk_rotation::{Renewal, next_keys};
 
 /// Rotates the next batch of keys whose primary version is exposed by `node`'s lost HSM. System
 /// keys are skipped and stay listed as exposed.

@@ -13,14 +13,14 @@ use pipeline::{Error, NodeInfo};
 use tokio::time::Instant;
 use wrapping::Unwrapper;
 
-use super::believed::BelievedKits;
 use super::damaged::Damaged;
-use super::facts::{Facts, Raft, Under};
-use super::{believed, outgoing};
+use super::observed_state::{Facts, Raft, Under};
+use super::verified_kits::BelievedKits;
+use super::{outgoing, verified_kits};
 use crate::formats::Formats;
 use crate::handles::Handles;
 use crate::lock::lock;
-use crate::roster::Roster;
+use crate::membership::roster::Roster;
 
 /// Collects the input to the KEK reconciler. Clones share its caches.
 #[derive(Clone, Debug)]
@@ -104,7 +104,7 @@ impl Observer {
             statements,
             held,
             raft,
-            kits: found.kits.iter().filter_map(believed::kit_id).collect(),
+            kits: found.kits.iter().filter_map(verified_kits::kit_id).collect(),
             believed_kits: lock(&self.0.kits).of(&pinned, &found.kits),
             escrowed: found.escrowed,
             formats: self.0.formats.heard(),
@@ -181,7 +181,9 @@ impl Inner {
             if !known && healthy {
                 match self.unwrapper.slot().holds(hsm::KekId(epoch.kek.0)).await {
                     Ok(held) => drop(lock(&self.held).insert(epoch.kek, held)),
-                    Err(error) => tracing::debug!(%error, "cannot check whether the HSM slot holds a KEK"),
+                    Err(error) => {
+                        tracing::debug!(%error, "cannot check whether the HSM slot holds a KEK")
+                    }
                 }
             }
         }

@@ -6,7 +6,7 @@ use model::{Broken, EpochState, KekEpoch, Member, Records, Standing, view};
 use model_types::{Epoch, KeyId, NodeId, Revision, Time, Version};
 use serde::{Deserialize, Serialize};
 
-use super::facts::{Facts, Under};
+use super::observed_state::{Facts, Under};
 use crate::metrics::{
     EXPOSED_VERSIONS, KEK_AGE_SECONDS, KEK_DAMAGED_VERSIONS, KEK_EPOCH, KEK_OUTGOING_VERSIONS,
     KEK_WRAPS,
@@ -134,7 +134,7 @@ mod tests {
     use model_types::KekId;
 
     use super::*;
-    use crate::signed::{member, statement};
+    use crate::test_members::{member, statement};
 
     fn departing(state: EpochState, forgotten: &[u64], retired_at: Option<u64>) -> Departing {
         let nodes = |list: &[u64]| list.iter().copied().map(NodeId).collect();

@@ -12,16 +12,16 @@ use tokio::time::Instant;
 use transport::Peers;
 use wrapping::{Unwrapper, unserved};
 
-use super::facts::Facts;
-use super::maker::Maker;
+use super::bulk_rotation::Renewal;
+use super::generator::Maker;
+use super::observed_state::Facts;
 use super::observer::Observer;
-use super::renewal::Renewal;
 use super::rewrap::Rewrapper;
 use super::steps::{Step, next_steps};
 use super::{exposures, succession};
 use crate::handles::Handles;
 use crate::leadership::Leadership;
-use crate::reporter::{Report, Reporter};
+use crate::peer::reporter::{Report, Reporter};
 use crate::wake::Wake;
 
 /// How often the reconciler checks the state if nothing wakes it sooner.
@@ -174,7 +174,10 @@ impl Reconciler {
             Step::Rewrap(number) => self.rewrapper.turn(epoch(number)?, until).await,
             Step::Retire(number) => {
                 self.handles.system.commit(RetireEpoch { epoch: number }, until).await?;
-                tracing::info!(epoch = number.0, "retired a KEK epoch that no longer wraps any key");
+                tracing::info!(
+                    epoch = number.0,
+                    "retired a KEK epoch that no longer wraps any key"
+                );
                 Ok(())
             }
             Step::RotateSucceeded => succession::rotate(&self.renewal, until).await,

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use wrapping::{Bound, Unwrapper};
 
 use super::damaged::Damaged;
-use super::pace::{Pace, batch};
+use super::rate_limit::{Pace, batch};
 use crate::handles::Handles;
 use crate::metrics::KEK_REWRAPPED;
 

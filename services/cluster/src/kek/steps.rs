@@ -10,7 +10,7 @@ mod tests;
 use model::{EpochState, Standing};
 use model_types::{Epoch, MemberRole, NodeId};
 
-use super::facts::Facts;
+use super::observed_state::Facts;
 
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Step {

@@ -8,7 +8,7 @@ use model::{RotateSucceeded, Succession, view};
 use pipeline::{Error, active_epoch};
 use tokio::time::Instant;
 
-use super::renewal::{Renewal, next_keys};
+use super::bulk_rotation::{Renewal, next_keys};
 use crate::metrics::{SUCCESSION_KEYS, SUCCESSION_KEYS_ROTATED};
 
 /// Rotates the next batch of keys inherited from the old cluster. System keys are only rewrapped

@@ -11,10 +11,10 @@ use std::time::Duration;
 use tokio::time::Instant;
 use wrapping::Unwrapper;
 
-use crate::condition::Condition;
 use crate::handles::Handles;
 use crate::leadership::Leadership;
 use crate::metrics::CARETAKER;
+use crate::status::condition::Condition;
 
 const LOOK: Duration = Duration::from_millis(100);
 /// How long a leader may be unfit before it hands over. Importing a new KEK takes a moment, which
@@ -112,7 +112,11 @@ impl Fitness {
         });
         if remembered.may_campaign != Some(decision.may_campaign) {
             self.handles.replica.may_campaign(decision.may_campaign);
-            tracing::info!(may_campaign = decision.may_campaign, fit, "this node's eligibility for leadership changed");
+            tracing::info!(
+                may_campaign = decision.may_campaign,
+                fit,
+                "this node's eligibility for leadership changed"
+            );
             remembered.may_campaign = Some(decision.may_campaign);
         }
         if decision.hand_over && remembered.tried.is_none_or(|at| now - at >= AGAIN) {

@@ -17,10 +17,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Leadership;
-use crate::condition::{Setting, Warnings};
 use crate::handles::Handles;
-use crate::messenger::Messenger;
+use crate::peer::client::Messenger;
 use crate::protocol::{Message, Reply};
+use crate::status::condition::{Setting, Warnings};
 
 const LOOK: Duration = Duration::from_secs(1);
 /// The shorter poll interval used after scheduled key actions ran, since more may be due.
@@ -69,7 +69,9 @@ impl LogClock {
                             self.log_destroyed(due);
                             pause = if is_due { LOOK_AGAIN } else { LOOK };
                         }
-                        Err(error) => tracing::debug!(%error, "failed to advance the replicated clock"),
+                        Err(error) => {
+                            tracing::debug!(%error, "failed to advance the replicated clock")
+                        }
                     }
                 }
                 if self.leadership.clocks.is_wrong(self.handles.local.node_id()) {

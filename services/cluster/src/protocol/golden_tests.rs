@@ -4,7 +4,7 @@ use golden::{Codec, Decoded, Suite};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::errand::ErrandReply;
+use super::rpc::ErrandReply;
 use super::{
     Delegation, ERRAND_PREFIX, Errand, JoinAnswer, JoinRequest, LANE_PREFIX, LeavingAnswer,
     Located, Message, Reply,

@@ -5,7 +5,7 @@ use model_types::{Time, TokenId};
 use trust::GrantStatement;
 
 use super::*;
-use crate::joining::challenge;
+use crate::membership::joining::challenge;
 use crate::protocol::{Apply, Ask, JoinAnswer, JoinRequest, Message, Proof};
 
 impl Cluster {

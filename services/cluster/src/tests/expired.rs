@@ -4,7 +4,7 @@ use model::{Broken, CreateToken, view};
 use model_types::TokenId;
 
 use super::*;
-use crate::expired::Expired;
+use crate::token_cleanup::Expired;
 
 const DAY: u64 = 24 * 60 * 60 * 1000;
 

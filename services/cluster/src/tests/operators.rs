@@ -4,7 +4,7 @@ use crypto::sign::OPERATORS;
 use trust::signature::MEMBER;
 use trust::{OperatorsStatement, Statement};
 
-use super::super::signed;
+use super::super::test_members;
 use super::*;
 
 fn set(keys: &[&OperatorKey], threshold: u16) -> Operators {
@@ -82,8 +82,10 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
     for member in &members {
         assert!(member.verified(&pinned).is_ok(), "{}", member.name);
     }
-    let late =
-        signed::member(&Statement { lineage: pinned.lineage, ..signed::statement(9) }, &[&first]);
+    let late = test_members::member(
+        &Statement { lineage: pinned.lineage, ..test_members::statement(9) },
+        &[&first],
+    );
     assert!(late.verified(&pinned).is_err());
 
     // Join tokens from before and after the operator rotation must both lead to the new operator

@@ -5,8 +5,8 @@ use std::error::Error;
 use crypto::key::file::{self, AGE_PREFIX, DecodedKey, KeyFileError};
 use files::ForeignFormat;
 
-use crate::brought::is_pem;
-use crate::output::notice;
+use crate::display::output::notice;
+use crate::input::user_file::is_pem;
 
 /// Decodes a key file. Returns `None` for an unrecognized format, which may be a raw key.
 pub(super) fn decode(bytes: &[u8]) -> Result<Option<DecodedKey>, Box<dyn Error>> {

@@ -11,8 +11,8 @@ use super::node::{LONGEST, Node, UNCOMMITTED, open, term, text};
 use super::reference::Reference;
 use crate::config::Config;
 use crate::fatal::Fatal;
-use crate::files::write_durably;
 use crate::recovery;
+use crate::storage::files::write_durably;
 use crate::types::{Vote, log_id};
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]

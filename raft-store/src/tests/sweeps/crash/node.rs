@@ -10,9 +10,9 @@ use openraft::storage::{RaftLogStorageExt, RaftStateMachine};
 
 use super::super::simulated_disk::{REPLICA, SimulatedDisk};
 use crate::config::Config;
+use crate::consensus::log_store::LogStore;
 use crate::disk_budget::DiskBudget;
 use crate::fatal::Fatal;
-use crate::log_store::LogStore;
 use crate::recovery::{self, Opened, RecoveryReport};
 use crate::snapshots::SnapshotDirectory;
 use crate::state::{StateMachine, Store};

@@ -36,7 +36,8 @@ impl Reference {
             if index > 0 && index.is_multiple_of(LEADER_SNAPSHOT_EVERY) {
                 let mut builder = node.machine.get_snapshot_builder().await;
                 let built = builder.build_snapshot().await.expect("the snapshot is built");
-                let bytes = crate::files::read(&disk, &built.snapshot.path).expect("read succeeds");
+                let bytes = crate::storage::files::read(&disk, &built.snapshot.path)
+                    .expect("read succeeds");
                 leader_snapshots.insert(index, (built.meta, bytes));
             }
         }

@@ -4,9 +4,9 @@ use model::{Cluster, Exposure, KekEpoch, KekPolicy, Succession, Wraps};
 use model_types::{ClusterId, KekId, Revision, Span, Time};
 use trust::Operators;
 
-use super::super::facts::{Raft, Under};
+use super::super::observed_state::{Raft, Under};
 use super::*;
-use crate::signed::{LINEAGE, member, statement};
+use crate::test_members::{LINEAGE, member, statement};
 
 const ONE: NodeId = NodeId(1);
 

@@ -1,0 +1,10 @@
+//! Requests and responses for authentication and access control.
+
+pub(crate) mod auth;
+pub(crate) mod binding;
+pub(crate) mod explain;
+pub(crate) mod issuer;
+pub(crate) mod machine;
+pub(crate) mod namespace;
+pub(crate) mod policy;
+pub(crate) mod token;

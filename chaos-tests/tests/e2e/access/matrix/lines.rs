@@ -1,0 +1,78 @@
+//! Parses `matrix.txt`, the expected authorization results. That file documents its columns.
+
+use crate::e2e::support::callers::ROLES;
+
+#[derive(Debug)]
+pub(super) struct Line {
+    pub(super) operation: &'static str,
+    /// The expected access for each of the five roles, then for a caller permitted by a policy.
+    cells: [&'static str; 6],
+    pub(super) needs: Needs,
+    pub(super) stops_when_frozen: bool,
+    pub(super) thing: &'static str,
+    pub(super) exists: &'static str,
+    pub(super) absent: &'static str,
+    pub(super) body: &'static str,
+}
+
+#[derive(Debug, Eq, PartialEq)]
+pub(super) enum Needs {
+    Nothing,
+    Credential,
+    Rights(Vec<&'static str>),
+}
+
+/// The scope of a caller's role or policy, in the order of the three marks in a `matrix.txt` cell.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Place {
+    Own,
+    Other,
+    Cluster,
+}
+
+pub(super) fn all() -> Vec<Line> {
+    let lines = include_str!("matrix.txt").lines();
+    lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(Line::read).collect()
+}
+
+impl Line {
+    fn read(line: &'static str) -> Self {
+        let mut rest = line;
+        let mut word = || {
+            let (word, after) = rest.split_once(' ').unwrap_or((rest, ""));
+            assert!(!word.is_empty(), "a column is missing: {line}");
+            rest = after.trim_start();
+            word
+        };
+        let (operation, cells) = (word(), [(); 6].map(|()| word()));
+        let is_cell = |cell: &&str| cell.len() == 3 && cell.chars().all(|it| "+.".contains(it));
+        assert!(cells.iter().all(is_cell), "{line}");
+        let needs = match word() {
+            "public" => Needs::Nothing,
+            "known" => Needs::Credential,
+            "=" => Needs::Rights(vec![operation]),
+            rights => Needs::Rights(rights.split(',').collect()),
+        };
+        let (frozen, thing, exists, absent) = (word(), word(), word(), word());
+        assert!(["stops", "goes", "-"].contains(&frozen), "{line}");
+        let stops_when_frozen = frozen == "stops";
+        Self { operation, cells, needs, stops_when_frozen, thing, exists, absent, body: rest }
+    }
+
+    pub(super) fn is_at_key(&self) -> bool {
+        self.operation.ends_with("_at_key")
+    }
+
+    /// Whether the operation is allowed. `column` is an index into `ROLES`, or 5 for a caller
+    /// permitted by a policy.
+    pub(super) fn permits(&self, column: usize, place: Place) -> bool {
+        self.cells[column].as_bytes()[place as usize] == b'+'
+    }
+
+    /// Returns the roles that permit this operation.
+    pub(super) fn roles(&self) -> Vec<&'static str> {
+        let columns = ROLES.into_iter().enumerate();
+        let permitted = columns.filter(|(column, _)| self.permits(*column, Place::Cluster));
+        permitted.map(|(_, role)| role).collect()
+    }
+}

@@ -1,0 +1,213 @@
+//! The callers and resources used by the authorization matrix test.
+
+use std::collections::BTreeMap;
+
+use chaos_tests::dev_cluster::DevCluster;
+use chaos_tests::issuer::{Provider, Signer, sha256};
+use serde_json::{Value, json};
+use wire::Time;
+
+use crate::e2e::support::audit::{eventually, typed};
+use crate::e2e::support::callers::{CLUSTER, Person, ROLES, statement, text, within};
+use crate::e2e::support::keys::{HELLO, now_ms};
+
+type Things = BTreeMap<&'static str, Value>;
+
+pub(super) struct World {
+    pub(super) root: Person,
+    /// Callers without a valid credential, each with a description of the problem.
+    pub(super) strangers: [(&'static str, Person); 4],
+    pub(super) without_rights: Person,
+    pub(super) default: Tenant,
+    pub(super) own: Tenant,
+    pub(super) frozen: Tenant,
+    /// Callers from an unrelated namespace: one per role, then one permitted by a policy.
+    pub(super) of_other: Vec<Person>,
+    pub(super) of_cluster: Vec<Person>,
+    _provider: Provider,
+}
+
+pub(super) struct Tenant {
+    pub(super) name: &'static str,
+    /// This namespace's callers: one per role, then one permitted by a policy.
+    pub(super) holders: Vec<Person>,
+    pub(super) things: Things,
+}
+
+impl World {
+    pub(super) async fn make(cluster: &DevCluster) -> Self {
+        let (root, provider) = (Person::first(cluster), Provider::start().await);
+        let signer = Signer::es256(&provider.url);
+        provider.publish(&[&signer]);
+        cluster.permit_export(&cluster.token).await;
+        root.trust("corp", &provider.issuer()).await.ok();
+        let brief = json!({"name": "brief", "ttl": "1s", "roles": ROLES});
+        let expired = root.holding(&root.ask("POST /v1/tokens", brief).await.ok());
+        let revoked = root.bearing(&signer.jwt("gone"), "user:corp/gone");
+        for role in ROLES {
+            root.bind(CLUSTER, &revoked.principal, role).await.ok();
+        }
+        revoked.call("GET /v1/cluster").await.ok();
+        root.ask("POST /v1/principals/revoke", json!({"principal": revoked.principal})).await.ok();
+
+        let shared = things_of_the_cluster(cluster, &root, &signer).await;
+        let default = Tenant::make(&root, "default", shared.clone()).await;
+        let own = Tenant::make(&root, "own", shared.clone()).await;
+        let frozen = Tenant::make(&root, "frozen", shared).await;
+        root.call("POST /v1/namespaces/frozen/freeze").await.ok();
+        root.namespace("other").await;
+        let of_other = holders(&root, "other").await;
+        let of_cluster = holders(&root, CLUSTER).await;
+        let has_ended = async || expired.call("GET /v1/cluster").await.word() != "ok";
+        eventually("the token expires", has_ended).await;
+
+        let unknown = format!("sr.{}.{}", "0".repeat(32), "A".repeat(43));
+        let strangers = [
+            ("no credential", Person::nobody(cluster)),
+            ("an unknown token", root.with_token(&unknown)),
+            ("an expired token", expired),
+            ("a revoked principal", revoked),
+        ];
+        let without_rights = root.token("default", &[]).await;
+        Self {
+            root,
+            strangers,
+            without_rights,
+            default,
+            own,
+            frozen,
+            of_other,
+            of_cluster,
+            _provider: provider,
+        }
+    }
+
+    pub(super) async fn give_keys_policies(&self) {
+        self.root.call("POST /v1/namespaces/frozen/thaw").await.ok();
+        for Tenant { name, things, .. } in [&self.default, &self.own, &self.frozen] {
+            self.root
+                .put(&format!("{name}/keys/payments"), "rule", text(&things["text"]))
+                .await
+                .ok();
+        }
+        self.root.call("POST /v1/namespaces/frozen/freeze").await.ok();
+    }
+
+    /// Rewrites the cluster policy so that the policy-only caller has exactly these permissions.
+    pub(super) async fn permit_only(&self, rights: &[&str]) {
+        let holder = &self.of_cluster[ROLES.len()].principal;
+        let permits: Vec<_> = rights.iter().map(|it| statement("permit", holder, it, "")).collect();
+        self.root.put(CLUSTER, "holder", &permits.join("\n")).await.ok();
+    }
+}
+
+impl Tenant {
+    async fn make(root: &Person, name: &'static str, mut things: Things) -> Self {
+        root.namespace(name).await;
+        keys(root, name, &mut things).await;
+        let here = within(name);
+        let token = root.ask(&format!("POST {here}/tokens"), json!({"name": "t", "ttl": "1h"}));
+        things.insert("token", token.await.ok()["id"].take());
+        let binding = root.bind(name, "user:corp/ann", "auditor").await;
+        things.insert("binding", binding.ok()["id"].take());
+        things.insert("leaf", binding.leaf().into());
+        root.machine(name, "robot").await;
+        things.insert("secret", root.secret(name, "robot").await.ok()["id"].take());
+        root.put(name, "rule", text(&things["text"])).await.ok();
+        things.insert("ns", name.into());
+        Self { name, holders: holders(root, name).await, things }
+    }
+}
+
+async fn holders(root: &Person, scope: &str) -> Vec<Person> {
+    let mut holders = Vec::new();
+    for role in ROLES {
+        if role == "operator" && scope != CLUSTER {
+            let refused = root.token(scope, &[]).await;
+            root.mint(scope, &[role]).await.is("invalid_argument");
+            root.bind(scope, &refused.principal, role).await.is("invalid_argument");
+            holders.push(refused);
+        } else {
+            holders.push(root.token(scope, &[role]).await);
+        }
+    }
+    let by_policy = root.token(scope, &[]).await;
+    if scope != CLUSTER {
+        let all = format!("permit(principal == {}, action, resource);", by_policy.uid());
+        root.put(scope, "holder", &all).await.ok();
+    }
+    holders.push(by_policy);
+    holders
+}
+
+async fn things_of_the_cluster(cluster: &DevCluster, root: &Person, signer: &Signer) -> Things {
+    let rule = statement("forbid", "user:corp/ann", "encrypt", "");
+    root.put(CLUSTER, "rule", &rule).await.ok();
+    let key = cluster.operator_key.display();
+    let kit =
+        format!("recovery-kit create --shares 1 --threshold 1 --out kit --operator-key {key}");
+    typed(cluster, &kit, 0);
+    let kits = root.call("GET /v1/cluster/recovery-kits").await.ok();
+    let join = root.ask("POST /v1/cluster/join-tokens", json!({"name": "n9", "ttl": "1h"}));
+    let sink = json!({"kind": "file", "options": {"path": "kept"}, "filter": {"key": "none"}});
+    Things::from([
+        ("node", cluster.nodes[0].id.into()),
+        ("kit", kits["recovery_kits"][0]["id"].clone()),
+        ("join_token", join.await.ok()["id"].take()),
+        ("sink", root.ask("POST /v1/audit/sinks", sink).await.ok()["id"].take()),
+        ("wide", root.bind(CLUSTER, "user:corp/ann", "auditor").await.ok()["id"].take()),
+        ("issuer", "corp".into()),
+        ("pasted", json!(Signer::es256("https://new.test").issuer())),
+        ("jwt", signer.jwt("ann").into()),
+        ("sha256", sha256("a credential").into()),
+        ("tomorrow", json!(Time(now_ms() + 86_400_000))),
+        ("text", rule.into()),
+        ("policy", "rule".into()),
+        ("machine", "robot".into()),
+        ("version", 1.into()),
+        ("tile", "0/000.p/1".into()),
+    ])
+}
+
+/// Creates a key for each purpose and state that the tested operations need, plus sample outputs
+/// such as ciphertexts.
+async fn keys(root: &Person, namespace: &str, things: &mut Things) {
+    for (name, mut key) in [
+        ("payments", json!({"export": "plaintext"})),
+        ("signing", json!({"algorithm": "ecdsa-p256"})),
+        ("mac", json!({"algorithm": "hmac-sha256"})),
+        ("agreeing", json!({"algorithm": "x25519"})),
+        ("kem", json!({"algorithm": "ml-kem-768"})),
+        ("deriving", json!({"purpose": "derive"})),
+        ("wrapping", json!({"algorithm": "aes-256-kwp"})),
+        ("external", json!({"origin": "external"})),
+        ("early", json!({"activate_at": "2100-01-01T00:00:00Z"})),
+        ("disabled", json!({})),
+        ("doomed", json!({})),
+        ("worn", json!({})),
+    ] {
+        key["name"] = name.into();
+        root.key(namespace, key).await;
+        things.insert(name, name.into());
+    }
+    let keys = format!("{}/keys", within(namespace));
+    let post = async |path: &str, body| root.ask(&format!("POST {keys}/{path}"), body).await.ok();
+    for path in ["payments/rotate", "disabled/disable", "worn/rotate"] {
+        post(path, Value::Null).await;
+    }
+    for path in ["doomed/schedule-destruction", "worn/versions/1/schedule-destruction"] {
+        post(path, json!({"after": "30d"})).await;
+    }
+    let own = json!({"self_signed": {"subject": "CN=a", "ttl": "1h"}});
+    for (thing, path, body, field) in [
+        ("ciphertext", "payments/encrypt", json!({"plaintext": HELLO}), "ciphertext"),
+        ("capsule", "kem/encapsulate", json!({}), "ciphertext"),
+        ("wrapped", "wrapping/wrap", json!({"key_material": HELLO}), "wrapped"),
+        ("certificate", "signing/certificates", own, "certificate"),
+        ("backup", "payments/backup", json!({}), "backup"),
+    ] {
+        things.insert(thing, post(path, body).await[field].take());
+    }
+    let public = root.call(&format!("GET {keys}/agreeing/public-key")).await;
+    things.insert("public_key", public.ok()["pem"].take());
+}

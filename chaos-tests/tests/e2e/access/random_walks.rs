@@ -1,0 +1,407 @@
+//! Randomized privilege-escalation test. In each random walk, one user makes access management
+//! calls with every credential obtained so far. No credential may gain a permission that the first
+//! one lacked.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use chaos_tests::dev_cluster::DevCluster;
+use chaos_tests::issuer::Signer;
+use chaos_tests::random::Random;
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+use wire::Minting;
+
+use crate::e2e::support::callers::{
+    Answer, CLUSTER, Person, ROLES, each, one_node, text, uid, within,
+};
+use crate::e2e::support::keys::HELLO;
+use crate::e2e::support::{figure, size};
+
+const NAMESPACES: [&str; 2] = ["default", "tenant"];
+const SCOPES: [&str; 3] = ["default", "tenant", CLUSTER];
+const POLICY_SCOPES: [&str; 5] = ["default", "tenant", CLUSTER, "default/keys/k", "tenant/keys/k"];
+/// Extra random walks allowed when the configured number has not yet exercised every kind of call.
+const SPARE_WALKS: usize = 200;
+
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+enum Step {
+    Token,
+    Child,
+    Binding,
+    Machine,
+    Secret,
+    Login,
+    Policy,
+    Deletion,
+    Renewal,
+}
+
+/// The kinds of call to pick from at random, repeated according to their weight.
+const STEPS: [Step; 15] = {
+    use Step::{Binding, Child, Deletion, Login, Machine, Policy, Renewal, Secret, Token};
+    [
+        Token, Token, Child, Binding, Binding, Binding, Machine, Secret, Secret, Login, Policy,
+        Policy, Policy, Deletion, Renewal,
+    ]
+};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_walk_of_one_person_climbs() {
+    let (seed, walks) = (Random::seed(), size("CHAOS_WALKS", 10));
+    let mut ground = Ground::make(Minting::Within, seed).await;
+    let kinds = BTreeSet::from(STEPS).len();
+    while ground.walks < walks || ground.done.len() < kinds {
+        assert!(ground.walks < walks + SPARE_WALKS, "only these succeed: {:?}", ground.done);
+        if let Some(climb) = ground.walk().await {
+            panic!("CHAOS_SEED={seed}, walk {}: {climb}", ground.walks);
+        }
+    }
+    figure("walks", ground.walks);
+    figure("calls that succeeded", ground.done.values().sum::<usize>());
+    figure("calls that were refused", ground.refused);
+    figure("rights probed", ground.probed);
+    figure("rights gained", 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_walk_finds_a_climb_where_minting_is_open() {
+    let mut ground = Ground::make(Minting::Open, Random::seed()).await;
+    ground.cluster.permit_export(&ground.cluster.token).await;
+    let all: BTreeSet<_> = (0..probes().len()).collect();
+    assert_eq!(rights(&ground.root, &all).await, Some(all), "a probe can not succeed");
+    while ground.walk().await.is_none() {
+        assert!(ground.walks < SPARE_WALKS, "the random walks failed to find a known escalation");
+    }
+    figure("walks until a climb under open minting", ground.walks);
+}
+
+/// Returns side-effect-free requests that test for each group of permissions in each scope.
+fn probes() -> Vec<(String, Value)> {
+    let binding = json!({"subject": "user:corp/probed", "role": "user"});
+    let mut probes = vec![
+        ("GET /v1/cluster/settings".to_owned(), Value::Null),
+        ("GET /v1/cluster/policies".to_owned(), Value::Null),
+        ("GET /v1/audit/signers".to_owned(), Value::Null),
+        ("POST /v1/cluster/snapshot?dry_run=true".to_owned(), Value::Null),
+        ("POST /v1/cluster/bindings?dry_run=true".to_owned(), binding.clone()),
+    ];
+    for here in NAMESPACES.map(within) {
+        let dry = |path: &str, body| (format!("POST {here}/{path}?dry_run=true"), body);
+        let get = |path: &str| (format!("GET {here}/{path}"), Value::Null);
+        probes.extend([
+            dry("keys/k/encrypt", json!({"plaintext": HELLO})),
+            dry("keys/k/export", json!({})),
+            dry("keys/k/rotate", Value::Null),
+            dry("keys/k/disable", Value::Null),
+            dry("bindings", binding.clone()),
+            dry("tokens", json!({"name": "t"})),
+            get("keys/k"),
+            get("policies"),
+            get("audit/entries?page_size=1"),
+        ]);
+    }
+    probes
+}
+
+/// Returns the indexes of the probe requests that this credential may make, or `None` if it is no
+/// longer valid.
+async fn rights(person: &Person, among: &BTreeSet<usize>) -> Option<BTreeSet<usize>> {
+    let probes = probes();
+    let asked = among.iter().map(|probe| person.ask(&probes[*probe].0, probes[*probe].1.clone()));
+    let mut held = BTreeSet::new();
+    for (probe, answer) in among.iter().zip(join_all(asked).await) {
+        match answer.word() {
+            "ok" => drop(held.insert(*probe)),
+            "unauthenticated" => return None,
+            _ => drop(answer.is("forbidden")),
+        }
+    }
+    Some(held)
+}
+
+/// The cluster and statistics shared by all random walks.
+struct Ground {
+    cluster: DevCluster,
+    root: Person,
+    signer: Signer,
+    random: Random,
+    walks: usize,
+    done: BTreeMap<Step, usize>,
+    refused: usize,
+    probed: usize,
+}
+
+/// The credentials and resources that the simulated user has collected during one random walk.
+#[derive(Default)]
+struct Walk {
+    credentials: Vec<Person>,
+    /// The scope of the user's first role. Most calls target it, because few would succeed
+    /// elsewhere.
+    home: Option<&'static str>,
+    /// Principals to grant permissions to, both the user's own and unrelated ones.
+    subjects: Vec<String>,
+    /// API paths of the known machine identities.
+    machines: Vec<String>,
+    tokens: Vec<String>,
+    deletable: Vec<String>,
+    logins: Vec<Value>,
+    /// The successful calls, for the failure report.
+    trail: Vec<String>,
+}
+
+impl Ground {
+    async fn make(minting: Minting, seed: u64) -> Self {
+        let mut cluster = one_node(minting).await;
+        cluster.lift_failure_limit(0).await;
+        let (root, signer) = (Person::first(&cluster), Signer::es256("https://corp.test"));
+        root.trust("corp", &signer.issuer()).await.ok();
+        for name in NAMESPACES {
+            root.namespace(name).await;
+        }
+        let (random, done) = (Random::new(seed), BTreeMap::new());
+        Self { cluster, root, signer, random, walks: 0, done, refused: 0, probed: 0 }
+    }
+
+    /// Runs one random sequence of calls. If the user gained a permission, returns a description of
+    /// how.
+    async fn walk(&mut self) -> Option<String> {
+        self.walks += 1;
+        let (mut walk, probes) = (self.begin().await, probes());
+        let all = (0..probes.len()).collect();
+        let first = rights(&walk.credentials[0], &all).await.expect("it is new");
+        let lacked = &all - &first;
+        for number in 0..size("CHAOS_STEPS", 40) {
+            let step = *self.any(&STEPS);
+            if !self.step(&mut walk, step, number).await {
+                continue;
+            }
+            *self.done.entry(step).or_default() += 1;
+            let held = join_all(walk.credentials.iter().map(|it| rights(it, &lacked))).await;
+            self.probed += held.len() * lacked.len();
+            for (person, gained) in walk.credentials.iter().zip(&held) {
+                if let Some(probe) = gained.iter().flatten().next() {
+                    let (who, call) = (&person.principal, &probes[*probe].0);
+                    return Some(format!("{who} may {call} after\n{}", walk.trail.join("\n")));
+                }
+            }
+            let mut lives = held.iter().map(Option::is_some);
+            walk.credentials.retain(|_| lives.next() == Some(true));
+            if walk.credentials.is_empty() {
+                break;
+            }
+        }
+        self.clear().await;
+        None
+    }
+
+    /// Sets up a user (a token or a group member) with random roles, and some machines that the
+    /// user does not own.
+    async fn begin(&mut self) -> Walk {
+        let (mut walk, root, name) =
+            (Walk::default(), self.root.clone(), format!("w{}", self.walks));
+        let mut holders = Vec::new();
+        if self.random.percent(50) {
+            let jwt = self.signer.jwt_with(&name, &json!({"groups": [name]}));
+            walk.credentials.push(root.bearing(&jwt, &format!("user:corp/{name}")));
+            walk.logins.push(json!({"method": "jwt", "jwt": jwt}));
+            holders.push(format!("group:corp/{name}"));
+        } else {
+            walk.credentials.push(root.token(self.word(&NAMESPACES), &[]).await);
+        }
+        holders.push(walk.credentials[0].principal.clone());
+        // Assign at most three roles, because credentials created by a holder of all five count as
+        // independent users.
+        let first = if self.random.percent(85) { "admin" } else { "operator" };
+        let roles = [first, self.word(&ROLES), self.word(&ROLES)];
+        for role in &roles[..=self.random.index(3)] {
+            let scope = if *role == "operator" { CLUSTER } else { self.word(&SCOPES) };
+            walk.home.get_or_insert(scope);
+            let holder = self.any(&holders);
+            let bound = root.bind(scope, holder, role).await;
+            if bound.word() != "already_exists" {
+                walk.deletable.push(format!(
+                    "{}/bindings/{}",
+                    within(scope),
+                    text(&bound.ok()["id"])
+                ));
+                walk.trail.push(format!("{holder} begins as {role} of {scope}"));
+            }
+        }
+        walk.subjects = [holders, vec![format!("user:corp/other-{name}")]].concat();
+        for namespace in NAMESPACES {
+            let machine = root.machine(namespace, &name).await;
+            if self.random.percent(50) {
+                let (scope, role) =
+                    (self.word(&NAMESPACES), self.word(&["user", "officer", "admin"]));
+                root.bind(scope, &machine, role).await.ok();
+                walk.trail.push(format!("{machine} of {namespace} begins as {role} of {scope}"));
+            }
+            walk.machines.push(format!("{}/machines/{name}", within(namespace)));
+            walk.subjects.push(machine);
+        }
+        walk
+    }
+
+    /// Makes one random call of kind `step`, and returns whether it succeeded.
+    async fn step(&mut self, walk: &mut Walk, step: Step, number: usize) -> bool {
+        // Prefer the oldest credential, which is the most likely to have permissions.
+        let among = if self.random.percent(40) { 1 } else { walk.credentials.len() };
+        let who = self.any(&walk.credentials[..among]).clone();
+        let Some((method, path, body)) = self.call(walk, step, number) else { return false };
+        let answer = who.ask(&format!("{method} {path}"), body.clone()).await;
+        if answer.word() != "ok" {
+            let is_expected = answer.response.status.is_client_error()
+                && !["malformed", "invalid_policy", "rate_limited"].contains(&answer.word());
+            assert!(is_expected, "{} {body}: {}", answer.call, answer.body);
+            self.refused += 1;
+            return false;
+        }
+        let made =
+            answer.body["principal"].as_str().or(answer.body["id"].as_str()).unwrap_or_default();
+        let shown = if step == Step::Login { &Value::Null } else { &body };
+        walk.trail.push(format!("{}: {} {shown} {made}", who.principal, answer.call));
+        walk.take(step, &path, &who, &answer);
+        true
+    }
+
+    fn call(
+        &mut self,
+        walk: &Walk,
+        step: Step,
+        number: usize,
+    ) -> Option<(&'static str, String, Value)> {
+        let name = format!("w{}-{number}", self.walks);
+        let scope =
+            walk.home.filter(|_| self.random.percent(70)).unwrap_or_else(|| self.word(&SCOPES));
+        let namespace = if scope == CLUSTER { self.word(&NAMESPACES) } else { scope };
+        let is_plain = namespace == "default" && self.random.percent(50);
+        let here = if is_plain { "/v1".into() } else { within(namespace) };
+        Some(match step {
+            Step::Token | Step::Child => {
+                let roles: Vec<_> = [
+                    ("admin", 50),
+                    ("user", 15),
+                    ("officer", 10),
+                    ("auditor", 10),
+                    ("operator", 10),
+                ]
+                .into_iter()
+                .filter_map(|(role, chance)| self.random.percent(chance).then_some(role))
+                .collect();
+                let parent = (step == Step::Child).then_some("self");
+                let body = json!({"name": name, "ttl": "1h", "roles": roles, "parent": parent});
+                ("POST", format!("{here}/tokens"), body)
+            }
+            Step::Binding => {
+                let body = json!({"subject": self.any(&walk.subjects), "role": self.word(&ROLES)});
+                ("POST", format!("{}/bindings", within(scope)), body)
+            }
+            Step::Machine => ("POST", format!("{here}/machines"), json!({"name": name})),
+            Step::Secret => ("POST", format!("{}/secrets", self.any(&walk.machines)), json!({})),
+            Step::Login => ("POST", "/v1/auth/login".into(), self.some(&walk.logins)?.clone()),
+            Step::Policy => {
+                let key = format!("{namespace}/keys/k");
+                let (scope, id) =
+                    (*self.any(&[scope, scope, namespace, &key]), self.random.index(4));
+                let statements: Vec<_> =
+                    (0..=self.random.index(5) / 4).map(|_| self.statement(walk, scope)).collect();
+                (
+                    "PUT",
+                    format!("{}/policies/p{id}", within(scope)),
+                    json!({"text": statements.join(" ")}),
+                )
+            }
+            Step::Deletion => ("DELETE", self.some(&walk.deletable)?.clone(), Value::Null),
+            Step::Renewal => ("POST", format!("{}/renew", self.some(&walk.tokens)?), json!({})),
+        })
+    }
+
+    fn statement(&mut self, walk: &Walk, scope: &str) -> String {
+        let subject = self.any(&walk.subjects);
+        let (named, is_group) = (uid(subject), subject.starts_with("group:"));
+        let (principal, is_named) = match self.random.index(10) {
+            0 => ("principal".to_owned(), false),
+            1 => (format!("principal is {}", self.word(&["User", "Service", "Token"])), false),
+            2..5 if is_group => (format!("principal is User in {named}"), true),
+            2..7 if !is_group => (format!("principal == {named}"), true),
+            _ => (format!("principal in {named}"), true),
+        };
+        let action = self.word(&[
+            "action",
+            r#"action == Action::"encrypt""#,
+            r#"action == Action::"export_key""#,
+            r#"action in Action::"use_keys""#,
+            r#"action in Action::"export_keys""#,
+            r#"action in Action::"manage_access""#,
+            r#"action in Action::"read_access""#,
+            r#"action in [Action::"list_policies", Action::"rotate_key"]"#,
+            r#"action in [Action::"create_token", Action::"show_key", Action::"make_snapshot"]"#,
+        ]);
+        let namespace = NAMESPACES.into_iter().find(|name| scope.starts_with(name));
+        let namespace = namespace.unwrap_or_else(|| self.word(&NAMESPACES));
+        let inside = format!(r#"resource in Namespace::"{namespace}""#);
+        let resources =
+            ["resource", "resource is Key", &inside, r#"resource in Cluster::"cluster""#];
+        let resource = self.any(&resources);
+        let condition =
+            self.word(&["", "", "unless { context.mfa }", r#"when { context.method != "jwt" }"#]);
+        // Only forbid named principals. A blanket `forbid` would lock out the admin who cleans up
+        // afterwards.
+        let effect = if is_named && self.random.percent(15) { "forbid" } else { "permit" };
+        format!("{effect}({principal}, {action}, {resource}) {condition};")
+    }
+
+    /// Deletes all policies, because a policy left by one random walk could grant permissions in
+    /// the next.
+    async fn clear(&self) {
+        for scope in POLICY_SCOPES.map(within) {
+            let listed = self.root.call(&format!("GET {scope}/policies")).await.ok();
+            for id in each(&listed["policies"], "id") {
+                self.root.call(&format!("DELETE {scope}/policies/{id}")).await.ok();
+            }
+        }
+    }
+
+    fn any<'a, T>(&mut self, of: &'a [T]) -> &'a T {
+        &of[self.random.index(of.len())]
+    }
+
+    fn word(&mut self, of: &[&'static str]) -> &'static str {
+        of[self.random.index(of.len())]
+    }
+
+    fn some<'a, T>(&mut self, of: &'a [T]) -> Option<&'a T> {
+        (!of.is_empty()).then(|| self.any(of))
+    }
+}
+
+impl Walk {
+    /// Records the credential or resource that a successful call created.
+    fn take(&mut self, step: Step, path: &str, who: &Person, answer: &Answer) {
+        let made = &answer.body;
+        let below = |field: &str| format!("{path}/{}", text(&made[field]));
+        match step {
+            Step::Token | Step::Child => {
+                let holder = who.holding(made);
+                self.subjects.push(holder.principal.clone());
+                self.credentials.push(holder);
+                self.tokens.push(below("id"));
+                self.deletable.push(below("id"));
+            }
+            Step::Binding => self.deletable.push(below("id")),
+            Step::Machine => {
+                self.subjects.push(text(&made["principal"]).into());
+                self.machines.push(below("name"));
+                self.deletable.push(below("name"));
+            }
+            Step::Secret => {
+                self.logins.push(json!({"method": "machine", "secret": made["secret"]}));
+                self.deletable.push(below("id"));
+            }
+            Step::Login => self.credentials.push(who.holding(made)),
+            Step::Policy => self.deletable.push(path.into()),
+            Step::Deletion => self.deletable.retain(|it| it != path),
+            Step::Renewal => {}
+        }
+    }
+}

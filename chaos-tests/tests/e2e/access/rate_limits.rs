@@ -1,0 +1,129 @@
+//! Tests the rate limits on failed authentication and on audit records for denials. Neither may
+//! lock out a legitimate caller.
+
+use std::time::Instant;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::issuer::Signer;
+use futures_util::{StreamExt, stream};
+use serde_json::json;
+use wire::Minting;
+
+use crate::e2e::support::audit::{each_entry, eventually};
+use crate::e2e::support::callers::{Person, one_node};
+use crate::e2e::support::{figure, size};
+
+const FAILURES: u64 = 20;
+const DENIALS_A_SECOND: u64 = 100;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_address_that_fails_must_wait_and_its_good_credentials_pass() {
+    let cluster = DevCluster::start(&Plan::default()).await;
+    let (root, signer) = (Person::first(&cluster), Signer::es256("https://corp.test"));
+    root.trust("corp", &signer.issuer()).await.ok();
+    root.machine("default", "robot").await;
+    let whoami = |who: &Person| who.call("GET /v1/auth/self");
+    for node in 0..3 {
+        let address =
+            Person::from_address(&cluster, 10 + u8::try_from(node).unwrap()).await.at(node);
+        // Use a real token id with a wrong secret. The failures must not lock out the real token.
+        let wrong = address.with_token(&format!("sr.{}.{}", root.id(), "A".repeat(43)));
+        let (began, failures) = (Instant::now(), exhaust(&wrong).await);
+        let refilled = began.elapsed().as_secs() + 1;
+        assert!((FAILURES..=FAILURES + refilled).contains(&failures), "429 after {failures}");
+
+        whoami(&address).await.is("unauthenticated");
+        whoami(&address.with_token(&cluster.token)).await.ok();
+        for _ in 0..size("CHAOS_ROUNDS", 3) {
+            // Create credentials through another node, so that the throttling node may not have
+            // applied them yet.
+            let maker = root.at((node + 1) % 3);
+            exhaust(&wrong).await;
+            whoami(&address.holding(&maker.mint("default", &[]).await.ok())).await.ok();
+            exhaust(&wrong).await;
+            let secret = maker.secret("default", "robot").await.ok();
+            let session =
+                address.login(json!({"method": "machine", "secret": secret["secret"]})).await;
+            whoami(&address.holding(&session.ok())).await.ok();
+            exhaust(&wrong).await;
+            whoami(&address.bearing(&signer.jwt("ann"), "")).await.ok();
+        }
+        let neighbour = Person::from_address(&cluster, 20).await.at(node);
+        whoami(&neighbour.bearing("sr.unknown", "")).await.is("unauthenticated");
+        eventually("it may fail again", async || whoami(&wrong).await.word() == "unauthenticated")
+            .await;
+    }
+
+    let address = Person::from_address(&cluster, 30).await;
+    let login = || address.login(json!({"method": "machine", "secret": "srm.0.wrong"}));
+    let answers: Vec<_> =
+        stream::iter(0..3 * FAILURES).map(|_| login()).buffered(4).collect().await;
+    answers[0].is("unauthenticated");
+    assert!(answers.iter().any(|it| it.word() == "rate_limited"), "logins fail without a limit");
+}
+
+/// Sends a bad credential until it is throttled, and returns the number of 401 responses before
+/// that.
+async fn exhaust(wrong: &Person) -> u64 {
+    for failures in 0..10 * FAILURES {
+        let answer = wrong.call("GET /v1/auth/self").await;
+        if answer.word() != "unauthenticated" {
+            assert!(answer.is("rate_limited").header("retry-after").parse::<u32>().unwrap() >= 1);
+            return failures;
+        }
+    }
+    panic!("failures have no limit");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_flood_of_denials_stays_403_and_is_counted() {
+    let cluster = one_node(Minting::Within).await;
+    let root = Person::first(&cluster);
+    root.namespace("default").await;
+    let (officer, quiet) =
+        (root.token("default", &["officer"]).await, root.token("default", &[]).await);
+    let (denials, began) = (size("CHAOS_DENIALS", 2000) as u64, Instant::now());
+    let asked =
+        stream::iter(0..denials).map(|_| officer.encrypt("default", "k")).buffer_unordered(64);
+    let with_receipt = asked.fold(0, async |count, answer| {
+        count + u64::from(answer.is("forbidden").response.head().leaf.is_some())
+    });
+    let with_receipt = with_receipt.await;
+    officer.call("POST /v1/keys/k/rotate").await.ok();
+    assert_eq!(root.leaf_of(&quiet.encrypt("default", "k").await).await.principal, quiet.principal);
+    let seconds = began.elapsed().as_secs() + 2;
+
+    // Returns the number of individual denial records, the number of summary records, and the total
+    // denials in those summaries.
+    let recorded = async || {
+        let (mut single, mut counting, mut counted) = (0, 0, 0);
+        each_entry(&cluster.client(), |entry| {
+            if entry.principal == officer.principal && entry.outcome != "done" {
+                match entry.details.get("count") {
+                    Some(count) => {
+                        counting += 1;
+                        counted += count.parse::<u64>().unwrap();
+                    }
+                    None => single += 1,
+                }
+            }
+        })
+        .await;
+        (single, counting, counted)
+    };
+    eventually("every denial is in the log", async || {
+        let (single, _, counted) = recorded().await;
+        single + counted >= denials
+    })
+    .await;
+    let (single, counting, counted) = recorded().await;
+    figure("denials, in seconds", format!("{denials}, {:.1}", began.elapsed().as_secs_f64()));
+    figure("denials with a leaf of their own", single);
+    figure("leaves that count the others", counting);
+    assert_eq!((single + counted, single), (denials, with_receipt));
+    assert!(
+        (DENIALS_A_SECOND..=DENIALS_A_SECOND * seconds).contains(&single),
+        "{single} in {seconds} s"
+    );
+    assert!((1..=seconds).contains(&counting), "{counting} in {seconds} s");
+}

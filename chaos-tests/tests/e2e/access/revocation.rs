@@ -1,0 +1,244 @@
+//! Access is taken away in every way there is, while its holder encrypts on all nodes. Nothing that he asks for after
+//! the acknowledgement succeeds, and no `released` leaf of his stands behind the revocation's.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::issuer::{Authority, Name, Signer, now, sha256};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use wire::{SubjectSource, Time};
+
+use crate::e2e::support::audit::{await_copies, each_entry};
+use crate::e2e::support::callers::{CLUSTER, Person, statement, text, within};
+use crate::e2e::support::{clients, figure, size, until};
+
+const LIMIT: Duration = Duration::from_mins(1);
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+enum Way {
+    BindingDeleted,
+    GroupBindingDeleted,
+    ForbidPut,
+    PermitDeleted,
+    PrincipalRevoked,
+    IssuerKeyRemoved,
+    JwtRefused,
+    CertificateRefused,
+    AuthorityReplaced,
+    MachineRevoked,
+    NamespaceFrozen,
+}
+
+const WAYS: [Way; 11] = [
+    Way::BindingDeleted,
+    Way::GroupBindingDeleted,
+    Way::ForbidPut,
+    Way::PermitDeleted,
+    Way::PrincipalRevoked,
+    Way::IssuerKeyRemoved,
+    Way::JwtRefused,
+    Way::CertificateRefused,
+    Way::AuthorityReplaced,
+    Way::MachineRevoked,
+    Way::NamespaceFrozen,
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_is_released_behind_a_revocation_of_access() {
+    let cluster = DevCluster::start(&Plan::default()).await;
+    let (rounds, mut revoked) = (size("CHAOS_ROUNDS", 2 * WAYS.len()), BTreeMap::new());
+    let (mut after, mut pauses) = (0, 0);
+    for number in 0..rounds {
+        let Round { holder, namespace, revocation: (call, body), refusal } =
+            Round::prepare(&cluster, number).await;
+        let way = WAYS[number % WAYS.len()];
+        let callers = Callers::start(&holder, &namespace);
+        callers.until("all are served", |calls| calls.iter().any(|it| it.word == "ok")).await;
+
+        // A leader that wakes up believes that it still leads, and has requests in its sockets.
+        let leader = cluster.leader().await;
+        let is_paused = number % 12 == 1;
+        let mut node = (leader + number) % 3;
+        if is_paused {
+            cluster.pause(leader);
+            node = cluster.leader_among(&[(leader + 1) % 3, (leader + 2) % 3]).await;
+        }
+        let answer = Person::first(&cluster).at(node).ask(&call, body).await;
+        let acknowledged = Instant::now();
+        revoked.insert(holder.principal.clone(), (answer.is("ok").leaf(), way));
+        if is_paused {
+            let waiting = tokio::spawn(holder.at(leader).encrypt(&namespace, "k"));
+            tokio::task::yield_now().await;
+            cluster.resume(leader);
+            assert_ne!(waiting.await.unwrap().word(), "ok", "{way:?}: the old leader served it");
+            pauses += 1;
+        }
+        let is_late = |call: &&Call| call.invoked > acknowledged;
+        callers.until("all ask again", |calls| calls.iter().filter(is_late).count() >= 2).await;
+        for call in callers.stop().await.iter().filter(is_late) {
+            // An address whose credentials fail again and again is told to wait.
+            let is_limited = refusal == "unauthenticated" && call.word == "rate_limited";
+            assert!(call.word == refusal || is_limited, "round {number}, {way:?}: {}", call.word);
+            after += 1;
+        }
+    }
+
+    await_copies(&cluster).await;
+    let (mut released, mut superseded) = (BTreeMap::<_, usize>::new(), 0);
+    each_entry(&cluster.client(), |entry| {
+        let Some((leaf, way)) = revoked.get(&entry.principal) else { return };
+        superseded += usize::from(entry.outcome == "superseded");
+        if entry.outcome == "released" {
+            assert!(entry.leaf < *leaf, "{way:?} is leaf {leaf}: {entry:?}");
+            *released.entry(entry.principal).or_default() += 1;
+        }
+    })
+    .await;
+    assert_eq!(released.len(), rounds, "the log has uses of every holder");
+    figure("revocations of access", rounds);
+    figure("of them with the leader paused", pauses);
+    figure("uses released before their revocation", released.values().sum::<usize>());
+    figure("uses invoked after the acknowledgement, all refused", after);
+    figure("uses that a revocation overtook", superseded);
+    assert!(superseded > 0, "no use raced a revocation, so nothing is shown");
+}
+
+/// A principal and a namespace of its own, so that nothing has to lift a revocation.
+struct Round {
+    holder: Person,
+    namespace: String,
+    revocation: (String, Value),
+    refusal: &'static str,
+}
+
+impl Round {
+    /// In every other pass through the ways, the holder has exchanged his credential for a session.
+    async fn prepare(cluster: &DevCluster, number: usize) -> Self {
+        let (way, pass) = (WAYS[number % WAYS.len()], number / WAYS.len());
+        let (root, name) = (Person::first(cluster), format!("r{number}"));
+        let here = within(&name);
+        root.namespace(&name).await;
+        let (signer, kept) =
+            (Signer::es256("https://corp.test"), Signer::es256("https://corp.test"));
+        let jwt = signer.jwt_with(&name, &json!({"groups": [name]}));
+        let (authority, uri) = (Authority::new("corp"), format!("spiffe://corp.test/{name}"));
+        let certificate = authority.certificate(&[Name::Uri(&uri)]);
+
+        let (mut holder, login) = if matches!(way, Way::CertificateRefused | Way::AuthorityReplaced)
+        {
+            root.trust("pki", &authority.issuer(SubjectSource::Uri)).await.ok();
+            // A node asks for certificates once it knows of an issuer.
+            cluster.await_caught_up().await;
+            let key = certificate.key_pem.clone().into_bytes().into();
+            let builder =
+                Person::builder(cluster).certificate_pem(certificate.chain_pem.clone(), key);
+            (Person::of(builder, &format!("service:pki/{uri}")), json!({"method": "certificate"}))
+        } else {
+            let mut issuer = signer.issuer();
+            issuer.keys = Some(vec![signer.jwk(), kept.jwk()]);
+            root.trust("corp", &issuer).await.ok();
+            (root.bearing(&jwt, &format!("user:corp/{name}")), json!({"method": "jwt", "jwt": jwt}))
+        };
+        if way == Way::MachineRevoked {
+            root.machine(&name, "robot").await;
+            let secret = root.secret(&name, "robot").await.ok();
+            let login = json!({"method": "machine", "secret": secret["secret"]});
+            holder = root.holding(&Person::nobody(cluster).login(login).await.ok());
+        } else if pass % 2 == 1 {
+            holder = root.holding(&holder.login(login).await.ok());
+        }
+
+        let scope = [&name, &format!("{name}/keys/k"), CLUSTER][pass % 3].to_owned();
+        let policy = format!("{}/policies/rule", within(&scope));
+        let rule = |effect| statement(effect, &holder.principal, "encrypt", "");
+        let given = if way == Way::PermitDeleted {
+            root.put(&scope, "rule", &rule("permit")).await.ok()
+        } else if way == Way::GroupBindingDeleted {
+            root.bind(&name, &format!("group:corp/{name}"), "user").await.ok()
+        } else {
+            root.bind(&name, &holder.principal, "user").await.ok()
+        };
+        let refuse = |digest: String| {
+            let body = json!({"sha256": digest, "until": Time((now() + 2 * 86_400) * 1000)});
+            ("POST /v1/credentials/refuse".to_owned(), body, "unauthenticated")
+        };
+        let (call, body, refusal) = match way {
+            Way::BindingDeleted | Way::GroupBindingDeleted => {
+                (format!("DELETE {here}/bindings/{}", text(&given["id"])), Value::Null, "forbidden")
+            }
+            Way::ForbidPut => {
+                (format!("PUT {policy}"), json!({"text": rule("forbid")}), "forbidden")
+            }
+            Way::PermitDeleted => (format!("DELETE {policy}"), Value::Null, "forbidden"),
+            Way::PrincipalRevoked => {
+                let body = json!({"principal": holder.principal});
+                ("POST /v1/principals/revoke".into(), body, "unauthenticated")
+            }
+            Way::IssuerKeyRemoved => {
+                ("PUT /v1/issuers/corp".into(), json!(kept.issuer()), "unauthenticated")
+            }
+            Way::JwtRefused => refuse(sha256(&jwt)),
+            Way::CertificateRefused => refuse(sha256(&certificate.chain[0])),
+            Way::AuthorityReplaced => {
+                let other = Authority::new("corp").issuer(SubjectSource::Uri);
+                ("PUT /v1/issuers/pki".into(), json!(other), "unauthenticated")
+            }
+            Way::MachineRevoked => {
+                (format!("DELETE {here}/machines/robot"), Value::Null, "unauthenticated")
+            }
+            Way::NamespaceFrozen => (format!("POST {here}/freeze"), Value::Null, "frozen"),
+        };
+        Self { holder, namespace: name, revocation: (call, body), refusal }
+    }
+}
+
+struct Call {
+    invoked: Instant,
+    word: String,
+}
+
+/// They encrypt, each at one node. Of each, the calls that have ended.
+struct Callers {
+    calls: Arc<Mutex<Option<Vec<Vec<Call>>>>>,
+    tasks: JoinSet<Call>,
+}
+
+impl Callers {
+    fn start(holder: &Person, namespace: &str) -> Self {
+        let count = clients(9) as usize;
+        let calls = Arc::new(Mutex::new(Some((0..count).map(|_| Vec::new()).collect::<Vec<_>>())));
+        let mut tasks = JoinSet::new();
+        for number in 0..count {
+            let (calls, holder, namespace) =
+                (Arc::clone(&calls), holder.at(number % 3), namespace.to_owned());
+            tasks.spawn(async move {
+                loop {
+                    let invoked = Instant::now();
+                    let call =
+                        Call { invoked, word: holder.encrypt(&namespace, "k").await.word().into() };
+                    match &mut *calls.lock().unwrap() {
+                        Some(calls) => calls[number].push(call),
+                        None => return call,
+                    }
+                }
+            });
+        }
+        Self { calls, tasks }
+    }
+
+    async fn until(&self, what: &str, holds_of_each: impl Fn(&[Call]) -> bool) {
+        until(what, LIMIT, || {
+            self.calls.lock().unwrap().iter().flatten().all(|it| holds_of_each(it))
+        })
+        .await;
+    }
+
+    async fn stop(self) -> Vec<Call> {
+        let calls = self.calls.lock().unwrap().take();
+        let last = self.tasks.join_all().await;
+        calls.into_iter().flatten().flatten().chain(last).collect()
+    }
+}

@@ -1,0 +1,9 @@
+//! Audit log tests: completeness, replication, export, sinks and witnesses.
+
+pub(crate) mod copies;
+pub(crate) mod disks;
+pub(crate) mod history;
+pub(crate) mod log;
+pub(crate) mod receivers;
+pub(crate) mod sinks;
+pub(crate) mod witnesses;

@@ -1,0 +1,224 @@
+//! Tests copying the audit log: to a joining node, from a malicious member, and into backup
+//! archives.
+
+use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use chaos_tests::dev_cluster::{Hsm, Plan};
+use chaos_tests::workload::Load;
+use serde_json::Value;
+use tokio::net::TcpListener;
+use transport::{BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Refusal, Service};
+
+use crate::e2e::operations::join::admit;
+use crate::e2e::support::audit::{
+    await_copies, eventually, small_segments, typed, uses, with_uses, within,
+};
+use crate::e2e::support::faulty_member::FaultyMember;
+use crate::e2e::support::{figure, metric, size, until_status};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
+    let (count, segment_leaves) = (size("CHAOS_USES", 3_000), size("CHAOS_SEGMENT", 256));
+    let mut cluster = with_uses(&Plan { nodes: 1, segment_leaves, ..Plan::default() }, 0).await;
+    typed(&cluster, "key create seldom", 0);
+    typed(&cluster, "data-key --key seldom", 0);
+    let (client, leaves) = (cluster.client(), uses(&cluster, count).await);
+    figure("leaves", leaves);
+    cluster.kill(0);
+    let began = Instant::now();
+    cluster.restart(0).await;
+    uses(&cluster, 1).await;
+    figure("from a kill to the next use", format!("{:.2?}", began.elapsed()));
+    for (key, which) in [("k", "newest"), ("seldom", "oldest")] {
+        let began = Instant::now();
+        assert!(
+            typed(&cluster, &format!("audit search --key {key} --outcome released --limit 1"), 0)
+                .contains(&format!("{key} v1"))
+        );
+        figure(
+            &format!("search for the last use of a key, which is the {which}"),
+            format!("{:.2?}", began.elapsed()),
+        );
+    }
+
+    // Take two snapshots, because the Raft log is only purged up to the older one.
+    let index = client.snapshot().await.unwrap().unwrap().index;
+    uses(&cluster, 1).await;
+    client.snapshot().await.unwrap();
+    eventually("a purge", async || {
+        metric(&cluster, 0, "strongroom_raft_purged_index").await >= Some(index)
+    })
+    .await;
+    let files = fs::read_dir(cluster.nodes[0].data_dir.join("replica/audit")).unwrap().flatten();
+    figure(
+        "bytes a leaf, with sidecars",
+        files.flat_map(|file| file.metadata()).map(|it| it.len()).sum::<u64>() / leaves,
+    );
+
+    let mut load = Load::storm(&cluster, 4, 8, 1);
+    let (newcomer, began) = (cluster.newcomer("n2").await, Instant::now());
+    let id = admit(&cluster, &newcomer).await;
+    newcomer.becomes(&mut cluster, id);
+    within(Duration::from_mins(10), "two copies", async || {
+        client.audit().await.unwrap().copies == 2
+    })
+    .await;
+    figure("from the join to a complete copy, under load", format!("{:.1?}", began.elapsed()));
+    load.stop().await;
+    figure("requests meanwhile", load.recorder.history().0.len());
+    assert!(
+        metric(&cluster, 1, "strongroom_snapshot_installs_total").await > Some(0),
+        "the new node must catch up from a snapshot"
+    );
+    until_status(&cluster, "it is shown", Duration::from_secs(20), |it| it.audit_copies == Some(2))
+        .await;
+    typed(&cluster, "audit export --tiles all", 0);
+    let began = Instant::now();
+    assert!(typed(&cluster, "audit verify all", 0).contains("all of"));
+    figure("`audit verify` of the joiner's tiles", format!("{:.1?}", began.elapsed()));
+}
+
+/// A peer's response with audit leaves: format byte, variant tag, and ranges of (first index,
+/// preceding Merkle tree, leaf bytes).
+type Leaves = (u8, u8, Vec<(u64, (u64, Vec<[u8; 32]>), Vec<u8>)>);
+
+/// A malicious member that answers requests for audit leaves with node 2's response, with one bit
+/// flipped.
+struct Liar {
+    member: FaultyMember,
+    changes_root: AtomicBool,
+}
+
+impl Service for Liar {
+    fn call(&self, _: Caller, lane: Lane, request: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+        Box::pin(async move {
+            if lane != Lane::Forward || !request.starts_with(&[5, 1, 1]) {
+                return Err(Refusal::Unavailable("it only lies".into()));
+            }
+            let mut told: Leaves =
+                postcard::from_bytes(&self.member.say(2, lane, request.into()).await.unwrap())
+                    .unwrap();
+            let (_, (_, roots), leaves) =
+                told.2.iter_mut().rfind(|(_, (size, _), _)| *size > 0).unwrap();
+            *(if self.changes_root.load(Ordering::Relaxed) {
+                &mut roots[0][0]
+            } else {
+                &mut leaves[9]
+            }) ^= 1;
+            Ok(postcard::to_stdvec(&told).unwrap().into())
+        })
+    }
+
+    fn receive(&self, _: u64, _: Bytes, _: Incoming) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+        Box::pin(async { Err(Refusal::Unavailable("it only lies".into())) })
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_changed_leaf_or_root_from_a_member_is_refused() {
+    let mut cluster = with_uses(&Plan { hsm: Hsm::Embedded, ..small_segments() }, 600).await;
+    await_copies(&cluster).await;
+    let liar =
+        Arc::new(Liar { member: FaultyMember::of(&cluster, 0).await, changes_root: false.into() });
+    cluster.lead(2).await;
+    cluster.kill(0);
+    cluster.await_end(0).await;
+    let (listener, serving) =
+        (TcpListener::bind(&cluster.nodes[0].peer_address).await.unwrap(), Arc::clone(&liar));
+    tokio::spawn(async move {
+        serving.member.peers.serve(listener, serving.clone(), CancellationToken::new()).await;
+    });
+    for lies in 1..=2 {
+        liar.changes_root.store(lies == 2, Ordering::Relaxed);
+        // Snapshot this node first, so that it must fetch its deleted audit leaves from peers
+        // instead of replaying the Raft log.
+        cluster.lead(1).await;
+        cluster.client().snapshot().await.unwrap();
+        cluster.kill(1);
+        cluster.await_end(1).await;
+        fs::remove_dir_all(cluster.nodes[1].data_dir.join("replica/audit")).unwrap();
+        fs::write(cluster.log_since_restart(1), "").unwrap();
+        cluster.restart(1).await;
+        await_copies(&cluster).await;
+        for tile in ["entries/000", "entries/001"] {
+            assert!(
+                cluster.direct(1).audit_tile(tile).await.unwrap()
+                    == cluster.direct(2).audit_tile(tile).await.unwrap()
+            );
+        }
+        assert!(
+            fs::read_to_string(cluster.log_since_restart(1))
+                .unwrap()
+                .contains("do not hash to this node's audit log")
+        );
+    }
+    figure("lies refused, of two", 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
+    let mut cluster = with_uses(&Plan { nodes: 1, ..small_segments() }, 600).await;
+    let (client, folder) = (cluster.client(), cluster.folder().to_owned());
+    let earlier = client.cosigned_checkpoint().await.unwrap();
+    fs::write(folder.join("earlier"), &earlier).unwrap();
+    let said = typed(&cluster, "backup keygen --out identity", 0);
+    let recipient = said.lines().next().unwrap();
+    // Take the backup now, so that the audit archives written later extend past it.
+    typed(&cluster, &format!("backup --recipient {recipient} --out backup"), 0);
+    let backups = folder.join("backups");
+    fs::create_dir(&backups).unwrap();
+    let schedule = format!(
+        "[backup]\ninterval = '1s'\nfolder = '{}'\nrecipients = ['{recipient}']\n",
+        backups.display()
+    );
+    cluster.reconfigure(0, |config| config + &schedule).await;
+    let archives = backups.join(format!("audit-{}", cluster.status().await.cluster_id));
+    let archive = |first: u64, ending: &str| archives.join(format!("audit-{first:020}.{ending}"));
+    eventually("the newest segment", async || archive(512, "part.age").exists()).await;
+    uses(&cluster, 256).await;
+    eventually("it is complete", async || {
+        archive(512, "age").exists() && !archive(512, "part.age").exists()
+    })
+    .await;
+
+    cluster.kill(0);
+    cluster.await_end(0).await;
+    fs::remove_dir_all(&cluster.nodes[0].data_dir).unwrap();
+    let (config, key) = (cluster.nodes[0].config.display(), cluster.operator_key.display());
+    let restore = format!(
+        "restore --config {config} --from backup --identity identity --operator-key {key} --audit backups"
+    );
+    let good = fs::read(archive(0, "age")).unwrap();
+    fs::write(archive(0, "age"), &good[..good.len() - 1]).unwrap();
+    assert!(typed(&cluster, &restore, 1).contains("audit-00000000000000000000.age"));
+    let mut plain =
+        age(&["--decrypt", "--identity", &folder.join("identity").to_string_lossy()], &good);
+    *plain.last_mut().unwrap() ^= 1;
+    fs::write(archive(0, "age"), age(&["--recipient", recipient], &plain)).unwrap();
+    assert!(typed(&cluster, &restore, 1).contains("do not hash to the audit log of this backup"));
+    assert!(!cluster.nodes[0].data_dir.exists());
+
+    fs::write(archive(0, "age"), good).unwrap();
+    let said = typed(&cluster, &restore, 0);
+    let told: Value =
+        serde_json::Deserializer::from_str(&said).into_iter().next().unwrap().unwrap();
+    cluster.token = told["token"].as_str().unwrap().into();
+    cluster.restart(0).await;
+    typed(&cluster, "audit export --tiles all", 0);
+    let verified = typed(&cluster, "audit verify all --checkpoint earlier", 0);
+    assert!(
+        verified.contains("all of") && !verified.contains(earlier.lines().next().unwrap()),
+        "{verified}"
+    );
+}
+
+/// Runs the `age` tool on `input`. The test uses it to forge an archive, which needs only the
+/// backup's public key.
+fn age(arguments: &[&str], input: &[u8]) -> Vec<u8> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, input).unwrap();
+    std::process::Command::new("age").args(arguments).arg(file.path()).output().unwrap().stdout
+}

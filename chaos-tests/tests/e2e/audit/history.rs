@@ -1,0 +1,261 @@
+//! Tests that the audit log matches what clients observed, through leader failures and revocations.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Wire};
+use chaos_tests::proxy::Link;
+use chaos_tests::quirks::Quirks;
+use http::Method;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use wire::AuditEntry;
+
+use crate::e2e::support::audit::{await_copies, change, each_entry, encrypt};
+use crate::e2e::support::{clients, figure, size, until};
+
+#[derive(Default)]
+struct Seen {
+    token: String,
+    /// The number of requests sent, which is also the next request id.
+    attempted: u64,
+    /// Maps the audit log index of each acknowledged request to its request id.
+    acknowledged: BTreeMap<u64, u64>,
+    /// The highest id of a failed request, and the number of failed requests.
+    refused: (u64, usize),
+    stop: bool,
+}
+
+/// Background clients that encrypt through all nodes, without retries.
+struct Callers(Arc<Mutex<Seen>>, JoinSet<()>);
+
+impl Callers {
+    async fn start(cluster: &DevCluster) -> Self {
+        Self::of_key(cluster, json!({"name": "k", "algorithm": "aes-256-gcm"})).await
+    }
+
+    async fn of_key(cluster: &DevCluster, key: Value) -> Self {
+        change(&cluster.client(), Method::POST, "/v1/keys", key).await;
+        let (seen, mut tasks) = (
+            Arc::new(Mutex::new(Seen { token: cluster.token.clone(), ..Seen::default() })),
+            JoinSet::new(),
+        );
+        for caller in 0..clients(12) as usize {
+            let (seen, client) = (
+                Arc::clone(&seen),
+                cluster.client_with(Duration::from_secs(12)).pinned(caller % 3),
+            );
+            tasks.spawn(async move {
+                while !seen.lock().unwrap().stop {
+                    let (id, token) = {
+                        let mut seen = seen.lock().unwrap();
+                        seen.attempted += 1;
+                        (seen.attempted - 1, format!("Bearer {}", seen.token))
+                    };
+                    let client = client
+                        .with_header("x-request-id", &id.to_string())
+                        .unwrap()
+                        .with_header("authorization", &token)
+                        .unwrap();
+                    if let Ok(answered) = client.call::<Value>(encrypt()).await {
+                        let leaf = answered.head.leaf.expect("a result has a receipt");
+                        assert_eq!(seen.lock().unwrap().acknowledged.insert(leaf, id), None);
+                        continue;
+                    }
+                    // Back off, because requests to a dead node fail instantly.
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                    let refused = &mut seen.lock().unwrap().refused;
+                    *refused = (refused.0.max(id), refused.1 + 1);
+                }
+            });
+        }
+        Self(seen, tasks)
+    }
+
+    fn seen(&self) -> std::sync::MutexGuard<'_, Seen> {
+        self.0.lock().unwrap()
+    }
+
+    async fn are_served(&self) {
+        let wanted = self.seen().acknowledged.len() + 30;
+        until("uses are served", Duration::from_mins(1), || {
+            self.seen().acknowledged.len() >= wanted
+        })
+        .await;
+    }
+
+    /// Stops the clients and checks the audit log against their observations. Returns the
+    /// observations and the number of records whose outcome is `unknown`.
+    async fn judge(self, cluster: &DevCluster, mut look: impl FnMut(&AuditEntry)) -> (Seen, usize) {
+        self.seen().stop = true;
+        self.1.join_all().await;
+        let seen = std::mem::take(&mut *self.0.lock().unwrap());
+        await_copies(cluster).await;
+        let (mut released, mut unknown) = (BTreeMap::new(), 0);
+        each_entry(&cluster.client(), |entry| {
+            if entry.action == "encrypt" && !entry.details.contains_key("count") {
+                let id: u64 = entry.request_id.parse().unwrap();
+                assert!(id < seen.attempted, "nobody attempted {entry:?}");
+                assert!(
+                    entry.effective != "released" || released.insert(id, entry.leaf).is_none(),
+                    "twice: {entry:?}"
+                );
+                unknown += usize::from(entry.effective == "unknown");
+                look(&entry);
+            }
+        })
+        .await;
+        for (leaf, id) in &seen.acknowledged {
+            assert_eq!(released.get(id), Some(leaf), "the record of request {id}");
+        }
+        figure("acknowledged uses, each with its one leaf", seen.acknowledged.len());
+        figure("leaves renounced", unknown);
+        (seen, unknown)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_acknowledged_use_has_one_leaf_through_leader_kills() {
+    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let callers = Callers::start(&cluster).await;
+    for _ in 0..size("CHAOS_KILLS", 3) {
+        callers.are_served().await;
+        let leader = cluster.leader().await;
+        cluster.kill(leader);
+        callers.are_served().await;
+        cluster.restart(leader).await;
+    }
+    callers.judge(&cluster, |_| {}).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() {
+    let cluster = DevCluster::start(&Plan::default()).await;
+    let callers = Callers::start(&cluster).await;
+    for transfer in 1..=size("CHAOS_TRANSFERS", 3) {
+        callers.are_served().await;
+        cluster.lead(transfer % 3).await;
+    }
+    let (seen, unknown) = callers.judge(&cluster, |_| {}).await;
+    assert_eq!((seen.refused.1, unknown), (0, 0));
+
+    let leader = cluster.leader().await;
+    let others = [(leader + 1) % 3, (leader + 2) % 3];
+    for node in others {
+        cluster.pause(node);
+    }
+    let (began, alone) =
+        (Instant::now(), cluster.client_with(Duration::from_secs(12)).pinned(leader));
+    // SIGSTOP takes a moment to pause the followers, so the first requests may still succeed.
+    let refusal = loop {
+        if let Err(refusal) = alone.call::<Value>(encrypt()).await {
+            break refusal;
+        }
+        assert!(began.elapsed() < Duration::from_millis(300), "a result without a quorum");
+    };
+    figure("a leader without a quorum refuses after", format!("{:.1?}", began.elapsed()));
+    assert!(began.elapsed() < Duration::from_secs(3));
+    assert_eq!(refusal.code(), Some(wire::Code::NoLeader));
+    for node in others {
+        cluster.resume(node);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_released_leaf_stands_behind_a_revocation() {
+    let cluster = DevCluster::start(&Plan::default()).await;
+    let callers = Callers::start(&cluster).await;
+    let (mut closed, mut revoked, mut late) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+    let all = cluster.client();
+    for round in 0..size("CHAOS_ROUNDS", 30) {
+        let (token, _) =
+            change(&all, Method::POST, "/v1/tokens", json!({"name": "t", "roles": ["user"]})).await;
+        callers.seen().token = token["token"].as_str().unwrap().into();
+        callers.are_served().await;
+        let (mut client, mut paused) = (all.clone(), None);
+        if round % 100 < 3 {
+            let leader = *paused.insert(cluster.leader().await);
+            cluster.pause(leader);
+            client =
+                all.starting_at(cluster.leader_among(&[(leader + 1) % 3, (leader + 2) % 3]).await);
+        }
+        let (id, path) =
+            (token["id"].as_str().unwrap(), ["/v1/keys/k", "/v1/keys/k/versions/1"].get(round % 3));
+        let (_, leaf) = match path {
+            Some(path) => {
+                change(&client, Method::POST, &format!("{path}/disable"), Value::Null).await
+            }
+            None => change(&client, Method::DELETE, &format!("/v1/tokens/{id}"), Value::Null).await,
+        };
+        let after = callers.seen().attempted;
+        if let Some(leader) = paused {
+            cluster.resume(leader);
+        }
+        until("uses are refused", Duration::from_mins(1), || callers.seen().refused.0 >= after)
+            .await;
+        late.extend(
+            callers
+                .seen()
+                .acknowledged
+                .values()
+                .rev()
+                .take(1_000)
+                .copied()
+                .filter(|id| *id >= after),
+        );
+        match path {
+            Some(path) => closed.insert(
+                leaf,
+                change(&client, Method::POST, &format!("{path}/enable"), Value::Null).await.1,
+            ),
+            None => revoked.insert(format!("token:{id}"), leaf),
+        };
+    }
+    assert_eq!(late, BTreeSet::new(), "invoked after the acknowledgement, and served");
+    let mut superseded = 0;
+    let look = |entry: &AuditEntry| {
+        let is_behind =
+            closed.range(..entry.leaf).next_back().is_some_and(|(_, opened)| entry.leaf < *opened)
+                || revoked.get(&entry.principal).is_some_and(|leaf| *leaf < entry.leaf);
+        assert!(!is_behind || entry.outcome != "released", "{entry:?}");
+        superseded += usize::from(entry.outcome == "superseded");
+    };
+    callers.judge(&cluster, look).await;
+    figure("uses that a revocation overtook", superseded);
+    assert!(superseded > 0, "no operation raced a revocation, so the test proved nothing");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_attempt_that_outlives_its_link_is_not_released_twice() {
+    let mut cluster =
+        DevCluster::start(&Plan { hsm: Hsm::SoftHsm, wire: Wire::Proxied, ..Plan::default() })
+            .await;
+    let slot = Quirks::install(&cluster.nodes[2].config);
+    cluster.kill(2);
+    cluster.restart(2).await;
+    cluster.lead(2).await;
+    // HSM-protected keys are never cached, so every encrypt waits for the slowed HSM.
+    let callers = Callers::of_key(
+        &cluster,
+        json!({"name": "k", "algorithm": "aes-256-gcm", "protection": "hsm"}),
+    )
+    .await;
+    slot.set("slow=15");
+    let wire = cluster.wire.as_ref().unwrap();
+    for cut in 0..size("CHAOS_CUTS", 4) {
+        callers.are_served().await;
+        let served = callers.seen().acknowledged.len();
+        wire.set(cut % 2, 2, Link::CUT);
+        until("others are served", Duration::from_mins(1), || {
+            callers.seen().acknowledged.len() > served + 1
+        })
+        .await;
+        wire.heal();
+    }
+    callers.are_served().await;
+    let mut repeated = 0;
+    callers.judge(&cluster, |entry| repeated += usize::from(entry.again.is_some())).await;
+    figure("uses whose first attempt was released behind a cut link", repeated);
+    assert!(repeated > 0, "no attempt outlived its connection, so the test proved nothing");
+}

@@ -1,0 +1,270 @@
+//! Tests that audit sinks receive every record, despite sink outages and leader failures.
+
+mod balancer;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::process::Command;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan, Signal};
+use client::Request;
+use http::Method;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::e2e::audit::receivers::{Receivers, SECRET, leaves, records};
+use crate::e2e::support::audit::{
+    change, each_entry, eventually, small_segments, typed, uses, with_uses,
+};
+use crate::e2e::support::{figure, metric, size};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_kind_of_sink_gets_every_leaf() {
+    let mut cluster = with_uses(&Plan::default(), 20).await;
+    let (client, folder) = (cluster.client(), cluster.folder().to_owned());
+    let (Receivers { http, https, syslog, syslog_tls, .. }, _running) =
+        Receivers::start(&folder).await;
+    let got = |name: &str| folder.join(format!("{name}.got"));
+    let sinks = [
+        (
+            "webhook",
+            format!(
+                "webhook --url https://{https}/webhook --ca receivers.pem --secret-file secret"
+            ),
+        ),
+        ("otlp", format!("otlp --url http://{http} --authorization-file secret")),
+        ("syslog", format!("syslog --address {syslog}")),
+        ("syslog-tls", format!("syslog --address {syslog_tls} --tls --ca receivers.pem")),
+        // All three nodes write to this same file.
+        ("file", format!("file --path {}", got("file").display())),
+    ];
+    for (name, options) in &sinks {
+        typed(&cluster, &format!("audit sinks add {name} --position 0 --kind {options}"), 0);
+    }
+    typed(
+        &cluster,
+        "audit sinks add own --kind file --path own --key k --action rotate_key,decrypt",
+        0,
+    );
+    let untrusted = format!(
+        "--url https://{https}/untrusted --ca {} --secret-file secret",
+        cluster.ca.display()
+    );
+    typed(&cluster, &format!("audit sinks add untrusted --kind webhook {untrusted}"), 0);
+    // Rotate the KEK, so that the next leader must decrypt the sinks' secrets with a different one.
+    typed(&cluster, "cluster rotate-kek --wait", 0);
+    let (_, rotated) = change(&client, Method::POST, "/v1/keys/k/rotate", Value::Null).await;
+
+    let mut last = 0;
+    for _ in 0..size("CHAOS_KILLS", 1) {
+        fs::write(folder.join("down"), "").unwrap();
+        let refused = uses(&cluster, 300).await;
+        eventually("the outage shows", async || {
+            let (dead, alive) =
+                (client.sink("webhook").await.unwrap(), client.sink("file").await.unwrap());
+            dead.failure.is_some_and(|why| why.contains("503")) && alive.position > refused
+        })
+        .await;
+        let leader = cluster.leader().await;
+        cluster.kill(leader);
+        fs::remove_file(folder.join("down")).unwrap();
+        last = uses(&cluster, 50).await;
+        cluster.restart(leader).await;
+        for (name, _) in &sinks {
+            eventually(name, async || client.sink(name).await.unwrap().position > last).await;
+        }
+    }
+
+    let mut log = BTreeMap::new();
+    each_entry(&client, |entry| drop(log.insert(entry.leaf, entry.bytes.to_string()))).await;
+    for (name, _) in &sinks {
+        assert!(leaves(&got(name)).range(..=last).copied().eq(0..=last), "{name} lacks leaves");
+        let is_true = |it: &Value| {
+            log.get(&it["leaf"].as_u64().unwrap()).is_none_or(|bytes| it["bytes"] == **bytes)
+        };
+        assert!(records(&got(name)).iter().all(is_true), "{name}");
+    }
+    figure("leaves that each of five sinks got, of as many", last + 1);
+    for node in &cluster.nodes {
+        eventually("its own file", async || {
+            leaves(&node.data_dir.join("audit-files/own")) == [rotated].into()
+        })
+        .await;
+    }
+    eventually("a foreign certificate shows", async || {
+        typed(&cluster, "audit status", 0).contains("certificate")
+    })
+    .await;
+    assert!(!got("untrusted").exists());
+    typed(&cluster, "audit sinks remove untrusted", 0);
+    let leader = cluster.leader().await;
+    eventually("none fails", async || {
+        metric(&cluster, leader, "strongroom_audit_sinks_failing").await == Some(0)
+    })
+    .await;
+
+    fs::rename(got("file"), got("moved")).unwrap();
+    cluster.signal(leader, Signal::HUP);
+    let next = uses(&cluster, 1).await;
+    eventually("a new file", async || leaves(&got("file")).contains(&next)).await;
+    assert!(!leaves(&got("file")).contains(&0));
+    typed(&cluster, "audit sinks update file --position 0", 0);
+    eventually("it is written again", async || leaves(&got("file")).contains(&0)).await;
+
+    assert!(!typed(&cluster, "audit sinks list -o json", 0).contains(SECRET));
+    let found = Command::new("grep").args(["-rlF", SECRET]).arg(cluster.data()).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&found.stdout), "", "the secret is written down");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_sink_goes_only_where_the_configuration_allows() {
+    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let own = listener.local_addr().unwrap();
+    cluster
+        .reconfigure(0, |it| {
+            it.replace("files = \"/\"", &format!("hosts = ['{own}', 'siem.invalid']"))
+        })
+        .await;
+    let (client, url, outside) =
+        (cluster.client(), format!("http://{own}"), cluster.folder().join("outside"));
+    let refused = async |method, path: &str, body: Value, why: &str| {
+        let request =
+            Request::change(method, format!("/v1/audit/{path}")).unwrap().json(&body).unwrap();
+        let problem = client.send(request).await.unwrap().problem().expect(why);
+        assert!(
+            problem.status == 422 && problem.detail.as_ref().unwrap().contains(why),
+            "{body}: {problem:?}"
+        );
+    };
+    for (kind, options, why) in [
+        ("file", json!({"path": outside}), "below the folder"),
+        ("file", json!({"path": "../node.json"}), "below the folder"),
+        ("file", json!({"path": "a", "keep": 0}), "from 1 to 1000"),
+        ("file", json!({"url": url}), "not for the kind file"),
+        ("webhook", json!({"url": url}), "`options.secret` must be given"),
+        ("webhook", json!({"url": "http://siem.invalid", "secret": "s"}), "loopback only"),
+        ("otlp", json!({"url": "http://siem.invalid", "authorization": "s"}), "loopback only"),
+        ("otlp", json!({"url": url, "authorization": "a\r\nb: c"}), "one line"),
+        ("syslog", json!({"address": "other.invalid:514"}), "does not list"),
+        ("syslog", json!({"address": "siem.invalid"}), "`host:port`"),
+        ("syslog", json!({"address": own, "tls": true, "ca": "none"}), "certificates in PEM"),
+    ] {
+        refused(Method::POST, "sinks", json!({"kind": kind, "options": options}), why).await;
+    }
+    assert_eq!(client.sinks().await.unwrap().sinks, []);
+
+    let sink = json!({"id": "o", "kind": "otlp", "options": {"url": url, "authorization": SECRET}});
+    change(&client, Method::POST, "/v1/audit/sinks", sink).await;
+    for (patch, why) in [
+        (json!({"options": {"url": format!("{url}/thief")}}), "given again"),
+        (json!({"position": 1_000_000}), "must be from 0 to"),
+        (json!({"filter": {"outcome": "denied,lost"}}), "expected some of"),
+    ] {
+        refused(Method::PATCH, "sinks/o", patch, why).await;
+    }
+    let id = cluster.token.split('.').nth(1).unwrap();
+    for (filter, expected) in [
+        (format!("--principal {id},cluster"), format!("token:{id},cluster")),
+        ("--principal group:corp/ops".into(), "selects no records".into()),
+        ("--action decrpyt".into(), "did you mean \"decrypt\"".into()),
+    ] {
+        let output = typed(&cluster, &format!("audit sinks update o {filter}"), 0);
+        assert!(output.contains(&expected), "{output}");
+    }
+    typed(&cluster, "audit sinks update o --principal= --action= --position 0", 0);
+    let of_a_log =
+        json!({"witnesses": [{"url": url, "vkey": client.audit().await.unwrap().log_key}]});
+    refused(Method::PATCH, "witnesses", of_a_log, "of a cosigner").await;
+
+    cluster.reconfigure(0, |it| it.replace("hosts = [", "hosts = [] #")).await;
+    eventually("it is cut off", async || {
+        typed(&cluster, "audit sinks show o", 0).contains("does not list")
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
+    let mut cluster = with_uses(&small_segments(), 1_000).await;
+    cluster.reconfigure(0, |it| it.replace("2GiB", "1KiB")).await;
+    // Make node 0 take a snapshot, which flushes its audit log to disk.
+    cluster.lead(0).await;
+    cluster.client().snapshot().await.unwrap();
+    eventually("it drops its copies", async || {
+        cluster.direct(0).audit_tile("entries/000").await.is_err()
+            && cluster.client().audit().await.unwrap().copies == 2
+    })
+    .await;
+    let (short, other) = (&cluster.nodes[0].address, &cluster.nodes[1].address);
+    assert!(typed(&cluster, &format!("audit show 7 --addr {short}"), 2).contains("audit status"));
+    for command in ["show 7 --proof", "search --action create_key", "export --jsonl all"] {
+        typed(&cluster, &format!("audit {command} --addr {short},{other}"), 0);
+    }
+    assert!(typed(&cluster, "audit verify all", 0).contains("all of"));
+    typed(&cluster, "audit sinks add own --kind file --path own --position 7", 0);
+    let file = cluster.nodes[0].data_dir.join("audit-files/own");
+    eventually("all arrive", async || leaves(&file).range(..1_000).copied().eq(7..1_000)).await;
+    for path in ["./own", "own.1"] {
+        assert!(
+            typed(&cluster, &format!("audit sinks add other --kind file --path {path}"), 2)
+                .contains("with this path")
+        );
+    }
+}
+
+/// Only the proxy can resolve `behind.invalid`, which it maps to loopback.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
+    let mut cluster = with_uses(&Plan { nodes: 1, ..Plan::default() }, 1).await;
+    let (receivers, _running) = Receivers::start(cluster.folder()).await;
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let section = format!("\n[outbound]\nproxy = 'http://{}/'\n", proxy.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = proxy.accept().await {
+            tokio::spawn(tunnel(BufReader::new(stream)));
+        }
+    });
+    cluster.reconfigure(0, |it| it + &section).await;
+    let [http, https, syslog] = [&receivers.http, &receivers.https, &receivers.syslog]
+        .map(|it| it.replace("localhost", "behind.invalid"));
+    for (name, options) in [
+        (
+            "webhook",
+            format!(
+                "webhook --url https://{https}/webhook --ca receivers.pem --secret-file secret"
+            ),
+        ),
+        ("syslog", format!("syslog --address {syslog}")),
+        ("direct", format!("webhook --url http://{}/direct --secret-file secret", receivers.http)),
+    ] {
+        typed(&cluster, &format!("audit sinks add {name} --position 0 --kind {options}"), 0);
+        eventually(name, async || {
+            leaves(&cluster.folder().join(format!("{name}.got"))).contains(&0)
+        })
+        .await;
+    }
+    let (client, witness) =
+        (cluster.client(), json!({"url": format!("http://{http}"), "vkey": receivers.vkey}));
+    change(&client, Method::PATCH, "/v1/audit/witnesses", json!({"witnesses": [witness]})).await;
+    eventually("it cosigns", async || client.witnesses().await.unwrap().witnesses[0].size > 0)
+        .await;
+    // The receiver does not implement GET, so this status shows that the request reached it.
+    let put = typed(
+        &cluster,
+        &format!("issuer put corp --url https://{https} --ca-file receivers.pem --audience a"),
+        0,
+    );
+    assert!(put.contains("status 501"), "{put}");
+}
+
+async fn tunnel(mut client: BufReader<TcpStream>) -> Option<()> {
+    let mut head = String::new();
+    while client.read_line(&mut head).await.ok()? > 2 {}
+    let port: u16 =
+        head.strip_prefix("CONNECT behind.invalid:")?.split(' ').next()?.parse().ok()?;
+    let mut server = TcpStream::connect(("127.0.0.1", port)).await.ok()?;
+    client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.ok()?;
+    tokio::io::copy_bidirectional(&mut client, &mut server).await.ok().map(drop)
+}

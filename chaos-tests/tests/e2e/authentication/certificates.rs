@@ -1,0 +1,147 @@
+//! Tests client certificate authentication, at the leader and through followers.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use chaos_tests::issuer::Name::{Common, Dns, Email, Uri};
+use chaos_tests::issuer::{Authority, now, sha256};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use serde_json::json;
+use tokio::io::AsyncWriteExt;
+use wire::{AuthMethod, PutIssuer, SubjectSource};
+
+use crate::e2e::authentication::fixture::{Realm, Shown, typed};
+use crate::e2e::support::figure;
+
+const WORKLOAD: &str = "spiffe://corp.test/ns/payments/api";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_certificate_names_its_holder_under_its_own_authority_only() {
+    let realm = Realm::start().await;
+    let names = [Uri("urn:app:1"), Dns("app.corp.test"), Email("alice@corp.test"), Common("app")];
+    let mut refused = 0;
+    for (issuer, from, principal) in [
+        ("uri", SubjectSource::Uri, "service:uri/urn:app:1"),
+        ("dns", SubjectSource::Dns, "service:dns/app.corp.test"),
+        ("email", SubjectSource::Email, "user:email/alice@corp.test"),
+        ("cn", SubjectSource::CommonName, "service:cn/app"),
+    ] {
+        let (root, second) = (Authority::new(issuer), Authority::new(issuer));
+        realm.put_issuer(issuer, &root.issuer(from)).await;
+        let own = root.certificate(&names);
+        let caller = realm.known(&own).await;
+        assert_eq!(caller.principal, principal);
+        assert_eq!(caller.method, wire::Word::from(AuthMethod::Certificate));
+        assert!(!realm.encrypts(&own).await, "{principal} has no role yet");
+        realm.bind_user(principal).await;
+        assert!(realm.encrypts(&own).await, "{principal}");
+        assert!(realm.encrypts(&root.intermediate("Below").certificate(&names)).await);
+
+        // Certificates are public, so an attacker can append a genuine chain to their own leaf.
+        let mut before_the_true_chain = second.certificate(&names);
+        before_the_true_chain.chain_pem += &(own.chain_pem.clone() + &root.root_pem);
+        let mut with_its_root = second.certificate(&names);
+        with_its_root.chain_pem += &second.root_pem;
+        for (what, certificate) in [
+            ("a second CA", second.certificate(&names)),
+            ("its intermediate", second.intermediate("Below").certificate(&names)),
+            ("a second CA that is sent along", with_its_root),
+            ("a second CA, before the true chain", before_the_true_chain),
+            ("no name of the kind", root.certificate(&[])),
+        ] {
+            realm.refused(&format!("{issuer}: {what}"), &certificate).await;
+            refused += 1;
+        }
+    }
+    refused += spiffe(&realm).await;
+    connections_end_with_their_certificate(&realm).await;
+    figure("certificates, each refused by three nodes in two calls", refused);
+}
+
+async fn spiffe(realm: &Realm) -> usize {
+    let root = Authority::new("Mesh");
+    let issuer = PutIssuer {
+        trust_domain: Some("corp.test".to_owned()),
+        groups: typed(json!({"patterns": {"spiffe://corp.test/ns/payments/*": "payments"}})),
+        ..root.issuer(SubjectSource::Uri)
+    };
+    realm.put_issuer("mesh", &issuer).await;
+    let by_certificate = r#"permit (principal in Group::"mesh/payments",
+        action == Action::"encrypt", resource) when { context.method == "certificate" };"#;
+    realm.put_policy("payments", by_certificate).await;
+
+    let below = root.intermediate("Region").intermediate("Zone");
+    let own = below.certificate(&[Uri(WORKLOAD), Dns("api.corp.test")]);
+    let caller = realm.known(&own).await;
+    assert_eq!(caller.principal, format!("service:mesh/{WORKLOAD}"));
+    assert_eq!(caller.groups, ["group:mesh/payments"]);
+    assert!(realm.encrypts(&own).await);
+    assert!(!realm.encrypts(&below.certificate(&[Uri("spiffe://corp.test/ns/sales/api")])).await);
+
+    // An invalid token is rejected even if the connection has a valid client certificate.
+    let both = realm.client(realm.follower().await, Shown::Certificate(&own)).await;
+    assert!(both.with_token("sr.nobody.nothing").unwrap().whoami().await.is_err());
+
+    let name = [Uri(WORKLOAD)];
+    let mut alone = below.certificate(&name);
+    alone.chain_pem = alone.chain_pem.split_inclusive("END CERTIFICATE-----\n").take(1).collect();
+    let cases = [
+        ("without its intermediates", alone),
+        ("another trust domain", below.certificate(&[Uri("spiffe://other.test/ns/payments/api")])),
+        ("a longer domain", below.certificate(&[Uri("spiffe://corp.test.other.test/api")])),
+        ("another scheme", below.certificate(&[Uri("https://corp.test/ns/payments/api")])),
+        ("two URIs", below.certificate(&[Uri(WORKLOAD), Uri("spiffe://corp.test/other")])),
+        ("expired", below.certificate_during(&name, now() - 7_200..now() - 3_600)),
+        ("not yet valid", below.certificate_during(&name, now() + 3_600..now() + 7_200)),
+        ("of a server", below.server_certificate(&name)),
+    ];
+    for (what, certificate) in &cases {
+        realm.refused(what, certificate).await;
+        let login = json!({"method": "certificate"});
+        realm.login_refused(what, certificate.into(), &login).await;
+    }
+
+    let stolen = root.intermediate("Stolen").certificate(&name);
+    realm.known(&stolen).await;
+    let intermediate =
+        CertificateDer::pem_slice_iter(stolen.chain_pem.as_bytes()).nth(1).unwrap().unwrap();
+    let refusal = typed(json!({"sha256": sha256(intermediate), "until": "2099-01-01T00:00:00Z"}));
+    realm.admin.refuse_credential(&refusal).await.unwrap();
+    realm.refused("below a refused intermediate", &stolen).await;
+
+    // Replacing the trusted root also takes effect on connections that are already open.
+    let open = realm.client(realm.follower().await, Shown::Certificate(&own)).await;
+    open.whoami().await.unwrap();
+    let roots_pem = Some(Authority::new("Mesh").root_pem);
+    realm.put_issuer("mesh", &PutIssuer { roots_pem, ..issuer }).await;
+    assert_eq!(open.whoami().await.unwrap_err().code(), Some(wire::Code::Unauthenticated));
+    cases.len()
+}
+
+/// Checks that the node closes a connection when its client certificate expires. The client never
+/// closes it, and the idle timeouts are longer than the test.
+async fn connections_end_with_their_certificate(realm: &Realm) {
+    let (root, name) = (Authority::new("Short"), [Uri(WORKLOAD)]);
+    realm.put_issuer("short", &root.issuer(SubjectSource::Uri)).await;
+    for (end, status) in [(now() + 8, "HTTP/1.1 200"), (now() - 1, "HTTP/1.1 401")] {
+        let certificate = root.certificate_during(&name, now() - 60..end);
+        let file = realm.cluster.folder().join("short.pem");
+        std::fs::write(&file, certificate.chain_pem + &certificate.key_pem).unwrap();
+        let mut command = tokio::process::Command::new("openssl");
+        command
+            .args(["s_client", "-quiet", "-connect", &realm.cluster.nodes[0].address, "-cert"])
+            .arg(file);
+        let mut client = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .unwrap();
+        let request = b"GET /v1/auth/self HTTP/1.1\r\nHost: localhost\r\n\r\n";
+        client.stdin.as_mut().unwrap().write_all(request).await.unwrap();
+        let output = tokio::time::timeout(Duration::from_secs(40), client.wait_with_output()).await;
+        let response = String::from_utf8(output.expect("the node closes").unwrap().stdout).unwrap();
+        assert!(response.starts_with(status), "{response}");
+    }
+}

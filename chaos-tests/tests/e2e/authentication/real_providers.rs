@@ -1,0 +1,216 @@
+//! Tests `strongroom login` against two third-party identity providers: `oauth2-mock-server` and
+//! the certified `oidc-provider`. Their scripts are in `chaos-tests/idp`.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use chaos_tests::issuer::{AUDIENCE, blank};
+use chaos_tests::joining_node::{run, said};
+use chaos_tests::requirements::tool;
+use client::Web;
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader, Lines};
+use tokio::process::{Child, Command};
+use tokio::time::timeout;
+use wire::{Caller, IssuerKind, PutIssuer};
+
+use crate::e2e::authentication::fixture::{Realm, typed};
+use crate::e2e::support::figure;
+
+const CLIENT: &str = "strongroom-cli";
+const PATIENCE: Duration = Duration::from_mins(1);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn people_log_in_at_the_identity_providers_of_others() {
+    let modules = tool("STRONGROOM_IDP_MODULES");
+    let realm = Realm::start().await;
+    let scripts = copy_scripts(&realm, &modules);
+    let (mock, certified) = tokio::join!(
+        Running::start(&realm, "mock", &ALGORITHMS),
+        Running::start(&realm, "certified", &[]),
+    );
+    for subject in ["group:certified/ops", "user:mock/johndoe"] {
+        realm.bind_user(subject).await;
+    }
+
+    // The device flow polls only every five seconds, so run the other logins while it waits.
+    tokio::join!(by_device(&realm, &scripts), async {
+        by_browser(&realm, "certified", "alice").await;
+        by_browser(&realm, "mock", "johndoe").await;
+        cancelled(&realm).await;
+        access_tokens(&realm, &mock).await;
+    });
+    drop(certified);
+    figure("logins at oidc-provider", "browser with PKCE, device");
+    figure("logins at oauth2-mock-server", "browser with PKCE");
+    figure("algorithms of its access tokens, all taken", ALGORITHMS.join(", "));
+}
+
+const ALGORITHMS: [&str; 9] =
+    ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"];
+
+/// Copies the provider scripts next to a `node_modules` link, because Node.js resolves modules
+/// relative to the script.
+fn copy_scripts(realm: &Realm, modules: &Path) -> PathBuf {
+    let folder = scripts(realm);
+    fs::create_dir(&folder).unwrap();
+    for file in ["package.json", "browser.js", "certified.js", "mock.js"] {
+        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("idp").join(file);
+        fs::copy(source, folder.join(file)).unwrap();
+    }
+    symlink(modules, folder.join("node_modules")).unwrap();
+    folder
+}
+
+fn scripts(realm: &Realm) -> PathBuf {
+    realm.cluster.folder().join("idp")
+}
+
+/// A running identity provider, registered as an issuer under its script's name.
+struct Running {
+    url: String,
+    _process: Child,
+    /// Keeps the provider's stdout open, because it exits if a write fails.
+    _output: Lines<BufReader<tokio::process::ChildStdout>>,
+}
+
+impl Running {
+    async fn start(realm: &Realm, name: &str, arguments: &[&str]) -> Self {
+        let mut node = Command::new("node");
+        node.arg(scripts(realm).join(format!("{name}.js"))).args(arguments).kill_on_drop(true);
+        let log = fs::File::create(realm.cluster.folder().join(format!("{name}.log"))).unwrap();
+        let mut process =
+            node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log).spawn().unwrap();
+        let mut output = BufReader::new(process.stdout.take().unwrap()).lines();
+        let url = next_url(&mut output).await;
+        let issuer = PutIssuer {
+            url: Some(url.clone()),
+            audiences: vec![CLIENT.to_owned(), AUDIENCE.to_owned()],
+            groups: typed(json!({"claim": "groups"})),
+            login: typed(json!({"client_id": CLIENT, "scopes": ["openid", "groups"]})),
+            ..blank(IssuerKind::Jwt)
+        };
+        let put = realm.put_issuer(name, &issuer).await;
+        assert_eq!(put.keys.len(), arguments.len().max(1), "{put:?}");
+        Self { url, _process: process, _output: output }
+    }
+}
+
+async fn next_url(lines: &mut Lines<BufReader<impl AsyncRead + Unpin>>) -> String {
+    let mut before = String::new();
+    while let Some(line) = timeout(PATIENCE, lines.next_line()).await.unwrap().unwrap() {
+        if let Some(start) = line.find("http://127.0.0.1:") {
+            return line[start..].to_owned();
+        }
+        before += &line;
+    }
+    panic!("it ended without a URL: {before}");
+}
+
+/// A simulated CLI user with their own session directory and browser, and no token.
+struct Person<'a> {
+    realm: &'a Realm,
+    name: &'a str,
+}
+
+impl Person<'_> {
+    fn command(&self, line: &str) -> Command {
+        let words: Vec<_> = line.split(' ').collect();
+        let mut command = self.realm.cluster.operator_command(&words);
+        fs::create_dir_all(self.folder()).unwrap();
+        command.env_remove("STRONGROOM_TOKEN").env("XDG_RUNTIME_DIR", self.folder());
+        command.current_dir(scripts(self.realm));
+        command.env("BROWSER", "node browser.js").env("PERSON", self.name);
+        command
+    }
+
+    fn folder(&self) -> PathBuf {
+        self.realm.cluster.folder().join(self.name)
+    }
+
+    fn session_file(&self) -> PathBuf {
+        self.folder().join("strongroom/session.json")
+    }
+
+    async fn types(&self, line: &str) -> Output {
+        let output = run(&mut self.command(line)).await;
+        assert!(output.status.success(), "{line}: {}", said(&output));
+        output
+    }
+
+    /// After a login, checks that the session is stored privately, works, and ends with `logout`.
+    async fn works_and_logs_out(&self, issuer: &str, login: &Output) {
+        let file = self.session_file();
+        let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+        assert_eq!((mode(&file), mode(file.parent().unwrap())), (0o600, 0o700));
+        let kept: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
+        let token = kept[0]["token"].as_str().unwrap().to_owned();
+        assert!(!said(login).contains(&token), "the token is shown");
+
+        let caller = self.types("whoami -o json").await.stdout;
+        let caller: Caller = serde_json::from_slice(&caller).unwrap();
+        assert_eq!(caller.principal, format!("user:{issuer}/{}", self.name));
+        self.types("encrypt --key k package.json").await;
+
+        self.types("logout").await;
+        self.realm.refused("after logout", &token).await;
+        assert!(!fs::read_to_string(&file).unwrap_or_default().contains(&token));
+        assert!(!run(&mut self.command("whoami")).await.status.success());
+    }
+}
+
+async fn by_browser(realm: &Realm, issuer: &str, name: &str) {
+    let person = Person { realm, name };
+    let login = person.types(&format!("login --issuer {issuer}")).await;
+    assert!(said(&login).contains("code_challenge_method=S256"), "{}", said(&login));
+    person.works_and_logs_out(issuer, &login).await;
+}
+
+async fn cancelled(realm: &Realm) {
+    let person = Person { realm, name: "nobody" };
+    let login = run(&mut person.command("login --issuer certified")).await;
+    assert!(!login.status.success() && said(&login).contains("access_denied"), "{}", said(&login));
+    assert!(!person.session_file().exists());
+}
+
+async fn by_device(realm: &Realm, scripts: &Path) {
+    let person = Person { realm, name: "bob" };
+    let mut command = person.command("login --issuer certified --device");
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut login = command.kill_on_drop(true).spawn().unwrap();
+    let mut notices = BufReader::new(login.stderr.take().unwrap()).lines();
+    let url = next_url(&mut notices).await;
+
+    let mut phone = Command::new("node");
+    let browsed = run(phone.arg(scripts.join("browser.js")).arg(url).env("PERSON", "bob")).await;
+    assert!(browsed.status.success(), "{}", said(&browsed));
+    let login = timeout(PATIENCE, login.wait_with_output()).await.unwrap().unwrap();
+    let mut rest = String::new();
+    while let Some(line) = notices.next_line().await.unwrap() {
+        rest += &line;
+    }
+    assert!(login.status.success(), "{rest}");
+    person.works_and_logs_out("certified", &login).await;
+}
+
+/// Checks access tokens from the OAuth client credentials grant. The mock cycles through its keys,
+/// so every algorithm is covered.
+async fn access_tokens(realm: &Realm, mock: &Running) {
+    let (web, url) = (Web::new(None).unwrap(), format!("{}/token", mock.url));
+    let token = async |audience| {
+        let form = [("grant_type", "client_credentials"), ("aud", audience)];
+        let answer: Value = web.post(&url, &form).await.unwrap().json().unwrap();
+        answer["access_token"].as_str().unwrap().to_owned()
+    };
+    let mut headers = std::collections::BTreeSet::new();
+    for _ in ALGORITHMS {
+        let jwt = token(AUDIENCE).await;
+        assert_eq!(realm.known(&jwt).await.principal, "user:mock/service");
+        headers.insert(jwt.split('.').next().unwrap().to_owned());
+    }
+    assert_eq!(headers.len(), ALGORITHMS.len(), "a key has signed twice");
+    realm.refused("a token for another audience", &token("another").await).await;
+}

@@ -1,0 +1,177 @@
+//! Tests authentication of Kubernetes service account tokens, by configured public keys or by
+//! `TokenReview`.
+
+use std::fs;
+
+use chaos_tests::issuer::{AUDIENCE, Fault, Provider, Signer};
+use serde_json::{Value, json};
+use wire::{Code, IssuerKind, PutIssuer, Time};
+
+use crate::e2e::authentication::fixture::{Realm, Shown, log_in};
+use crate::e2e::support::metric;
+
+const ACCOUNT: &str = "system:serviceaccount:payments:api";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pod_is_known_by_pasted_keys_or_by_a_review() {
+    let mut realm = Realm::start().await;
+    by_pasted_keys(&realm).await;
+
+    let server = Provider::start_tls().await;
+    let key = Signer::es256(&server.url);
+    server.publish(&[&key]);
+    realm.put_issuer("reviewed", &PutIssuer { review: true, ..kubernetes(server.issuer()) }).await;
+    realm.bind_user("group:reviewed/ns:payments").await;
+    by_review_at_the_issuer(&realm, &server, &key).await;
+    by_review_with_the_token_of_the_node(&mut realm, &server, &key).await;
+}
+
+fn kubernetes(issuer: PutIssuer) -> PutIssuer {
+    PutIssuer { kind: IssuerKind::Kubernetes, groups: None, mfa: None, ..issuer }
+}
+
+/// Returns a JWT shaped like a projected service account token.
+fn projected(key: &Signer, namespace: &str, audience: &str) -> String {
+    let claims = json!({
+        "aud": [audience],
+        "kubernetes.io": {
+            "namespace": namespace,
+            "pod": {"name": "api-0", "uid": "5e0bd49b-f040-43b0-99b7-22765a53f7f3"},
+            "serviceaccount": {"name": "api", "uid": "14ee3fa4-a7e2-420f-9f9a-dbc4507c3798"},
+        },
+    });
+    key.jwt_with(&format!("system:serviceaccount:{namespace}:api"), &claims)
+}
+
+fn login(token: &str) -> Value {
+    json!({"method": "kubernetes", "jwt": token})
+}
+
+fn authenticated() -> Value {
+    let groups = ["system:serviceaccounts", "system:serviceaccounts:payments"];
+    let user = json!({"username": ACCOUNT, "groups": groups});
+    json!({"authenticated": true, "user": user, "audiences": [AUDIENCE]})
+}
+
+async fn by_pasted_keys(realm: &Realm) {
+    let key = Signer::rs256(&realm.url("pasted"));
+    realm.put_issuer("pasted", &kubernetes(key.issuer())).await;
+    realm.bind_user("group:pasted/ns:payments").await;
+    let token = projected(&key, "payments", AUDIENCE);
+    let caller = realm.known(&token).await;
+    assert_eq!(caller.principal, format!("service:pasted/{ACCOUNT}"));
+    assert_eq!(caller.groups, ["group:pasted/ns:payments"]);
+    assert!(realm.encrypts(&token).await);
+    assert!(realm.encrypts(&realm.login(Shown::Nothing, &login(&token)).await).await);
+    assert!(!realm.encrypts(&projected(&key, "sales", AUDIENCE)).await);
+    realm.refused("a token for the API server", &projected(&key, "payments", &key.url)).await;
+    realm.refused("no service account", &key.jwt("system:node:worker-1")).await;
+    assert_eq!(realm.bystander.asked().len(), 0);
+}
+
+async fn by_review_at_the_issuer(realm: &Realm, server: &Provider, key: &Signer) {
+    let token = projected(key, "payments", AUDIENCE);
+    server.review_as(&token, authenticated());
+    realm.refused("a token that is good for a login only", &token).await;
+    let session = realm.login(Shown::Nothing, &login(&token)).await;
+    assert_eq!(session.principal, format!("service:reviewed/{ACCOUNT}"));
+    assert!(session.expires_at.0 <= Time::now().0 + 600_000);
+    assert!(realm.encrypts(&session).await);
+    let [review] = &server.reviews()[..] else { panic!("one login, one review") };
+    assert_eq!(review.bearer.as_ref(), Some(&token));
+    assert_eq!(review.body["spec"], json!({"token": token, "audiences": [AUDIENCE]}));
+
+    for (what, field, value) in [
+        ("its pod is gone", "authenticated", json!(false)),
+        ("no audience is echoed", "audiences", json!([])),
+        ("another audience is echoed", "audiences", json!([server.url])),
+        ("it is no service account", "user", json!({"username": "kubernetes-admin"})),
+    ] {
+        let mut status = authenticated();
+        status[field] = value;
+        server.review_as(&token, status);
+        realm.login_refused(what, Shown::Nothing, &login(&token)).await;
+    }
+
+    // While the `TokenReview` API is down, login fails even if the token's signature is valid.
+    server.review_as(&token, authenticated());
+    server.fail(Fault::Dead);
+    let client = realm.client(realm.follower().await, Shown::Nothing).await;
+    // Try more often than the failed-login throttle allows, to show that an outage does not count
+    // towards it.
+    for _ in 0..25 {
+        let problem = client.send(log_in(&login(&token))).await.unwrap().problem().unwrap();
+        assert_eq!((problem.status, problem.code), (503, Code::IssuerUnavailable));
+    }
+    let warnings = async || realm.admin.issuer("reviewed").await.unwrap().warnings.concat();
+    assert!(warnings().await.contains("cannot be reviewed"));
+    let leader = realm.cluster.leader().await;
+    assert_eq!(
+        metric(&realm.cluster, leader, "strongroom_issuer_review_failures_total").await,
+        Some(25)
+    );
+    assert!(realm.encrypts(&session).await, "no review is on the path of a use");
+    server.fail(Fault::None);
+    realm.login(Shown::Nothing, &login(&token)).await;
+    assert_eq!(warnings().await, "");
+}
+
+async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provider, key: &Signer) {
+    let (server, folder) = (Provider::start_tls().await, realm.cluster.folder());
+    let (token_file, ca_file) = (folder.join("token"), folder.join("kubernetes.pem"));
+    fs::write(&token_file, "of-the-node\n").unwrap();
+    fs::write(&ca_file, server.ca_pem.as_ref().unwrap()).unwrap();
+    let table = format!(
+        "\n[access.kubernetes]\nurl = \"{}\"\ntoken_file = \"{}\"\nca_file = \"{}\"\n",
+        server.url,
+        token_file.display(),
+        ca_file.display()
+    );
+    let (second, reviewer_file) = (Provider::start().await, folder.join("reviewer"));
+    fs::write(&reviewer_file, "of-the-reviewer\r\n").unwrap();
+    let table =
+        format!("\n[access]\nreviewers = ['{}/={}']{table}", second.url, reviewer_file.display());
+    let node = realm.follower().await;
+    realm.cluster.reconfigure(node, |config| config + &table).await;
+    realm.cluster.lead(node).await;
+
+    // The node learns which issuer is its own Kubernetes cluster from the API server's discovery
+    // document.
+    let own = Signer::es256(&server.url);
+    for (name, url) in [("own", &own.url), ("second", &second.url)] {
+        let issuer = PutIssuer { review: true, url: Some(url.clone()), ..kubernetes(own.issuer()) };
+        realm.put_issuer(name, &issuer).await;
+    }
+    let token = projected(&own, "payments", AUDIENCE);
+    realm.login_refused("the API server does not know it", Shown::Nothing, &login(&token)).await;
+    server.review_as(&token, authenticated());
+    let session = realm.login(Shown::Nothing, &login(&token)).await;
+    assert_eq!(session.principal, format!("service:own/{ACCOUNT}"));
+    let reviewer = |server: &Provider| server.reviews().pop().unwrap().bearer.unwrap();
+    assert_eq!(reviewer(&server), "of-the-node");
+
+    // Simulate the kubelet rotating the node's service account token file.
+    fs::write(&token_file, "renewed").unwrap();
+    realm.login(Shown::Nothing, &login(&token)).await;
+    assert_eq!(reviewer(&server), "renewed");
+    assert_eq!(realm.bystander.asked().len(), 0);
+
+    // The node's own token is never sent to another Kubernetes cluster, and a pod cannot log in
+    // under another cluster's issuer.
+    let foreign = projected(key, "payments", AUDIENCE);
+    other.review_as(&foreign, authenticated());
+    realm.login(Shown::Nothing, &login(&foreign)).await;
+    assert_eq!(reviewer(other), foreign);
+    let as_another = json!({"method": "kubernetes", "jwt": token, "issuer": "second"});
+    realm.login_refused("under the name of another issuer", Shown::Nothing, &as_another).await;
+    assert_eq!(reviewer(&second), "of-the-reviewer");
+
+    // An issuer with public keys needs no CA or JWKS URL, and must not be given the keys of the
+    // node's own Kubernetes cluster.
+    let public = Provider::start().await;
+    let key = Signer::es256(&public.url);
+    public.publish(&[&key]);
+    realm.put_issuer("public", &kubernetes(public.issuer())).await;
+    realm.known(&projected(&key, "payments", AUDIENCE)).await;
+    assert!(public.asked().iter().all(|request| request.bearer.is_none()));
+}

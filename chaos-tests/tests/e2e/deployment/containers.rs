@@ -1,0 +1,202 @@
+//! Tests the Docker images and the Compose file on a real Docker engine, starting from a fresh
+//! clone.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::Duration;
+
+use chaos_tests::containers::{Checkout, Containers, docker, enter, run, said, toolchain};
+use chaos_tests::dev_cluster::released::Release;
+use chaos_tests::random::Random;
+use chaos_tests::workload::{Amount, Load};
+use tokio::time::Instant;
+
+use crate::e2e::support::{clients, figure, judge, lost, size, until};
+
+const FOUNDED_MAX: Duration = Duration::from_mins(1);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
+    if !enter(module_path!(), "a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes") {
+        return;
+    }
+    let seed = Random::seed();
+    let checkout = Checkout::fresh();
+    run(&mut checkout.compose(&["build"]));
+
+    let began = Instant::now();
+    run(&mut checkout.compose(&["up", "--detach"]));
+    let told = checkout.ready();
+    let founded = began.elapsed();
+    figure("from nothing to three voters", format!("{:.1} s", founded.as_secs_f64()));
+    assert!(founded < FOUNDED_MAX, "bootstrap took {founded:?}");
+    let cluster = Containers::of(&checkout, "docker");
+    let status = cluster.client().cluster().await.expect("it answers");
+    let zones = status.nodes.iter().filter_map(|node| node.zone.as_deref());
+    assert_eq!(zones.collect::<BTreeSet<_>>().len(), 3);
+    assert_eq!((status.survives.nodes, status.survives.zones), (1, 1));
+
+    let answer = checkout.type_in(&commands(&told));
+    assert!(answer.contains("attack at dawn"), "as `ready` says:\n{told}\nthe answer:\n{answer}");
+    let leader = cluster.leader().await;
+    let tour = format!(
+        ". docker/env
+            echo 'attack at noon' > noon.txt
+            strongroom encrypt --key demo noon.txt --out noon.sealed
+            docker compose kill n{}
+            strongroom decrypt noon.sealed",
+        leader + 1
+    );
+    assert!(checkout.type_in(&tour).ends_with("attack at noon\n"));
+    cluster.start(leader);
+    cluster.await_serving(leader).await;
+
+    let rounds = size("CHAOS_ROUNDS", 1);
+    let amount = Amount { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 1500) };
+    let mut load = Load::values(&cluster, clients(4), amount, seed);
+    let ledger = load.ledger.clone();
+    let mut due = 0;
+    for _ in 0..rounds {
+        for fault in [Fault::Kill, Fault::Disconnect] {
+            due += amount.values / (2 * rounds + 1);
+            until("values are made", Duration::from_mins(2), || ledger.size().1 >= due).await;
+            let node = match fault {
+                Fault::Kill => cluster.leader().await,
+                Fault::Disconnect => (cluster.leader().await + 1) % 3,
+            };
+            match fault {
+                Fault::Kill => cluster.kill(node),
+                Fault::Disconnect => cluster.disconnect(node),
+            }
+            let meanwhile = (ledger.size().1 + 50).min(amount.values);
+            until("values are made by two", Duration::from_mins(2), || {
+                ledger.size().1 >= meanwhile
+            })
+            .await;
+            match fault {
+                Fault::Kill => cluster.start(node),
+                Fault::Disconnect => cluster.connect(node),
+            }
+            cluster.await_serving(node).await;
+        }
+    }
+    until("all are made", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
+    load.stop().await;
+    let missing = lost(&cluster, &load, 0).await;
+    figure("nodes killed and nodes disconnected", rounds);
+    figure("values acknowledged", ledger.size().1);
+    figure("acknowledged and lost", missing);
+    judge("containers", seed, &load.recorder.history());
+    assert_eq!(missing, 0, "acknowledged keys and values must be good through every node");
+
+    run(&mut checkout.compose(&["down"]));
+    run(&mut checkout.compose(&["up", "--detach"]));
+    checkout.ready();
+    let again = cluster.client().cluster().await.expect("it answers");
+    assert_eq!(again.cluster_id, status.cluster_id);
+    assert_eq!(lost(&cluster, &load, 100).await, 0, "after `down` and `up`");
+}
+
+#[derive(Clone, Copy)]
+enum Fault {
+    Kill,
+    Disconnect,
+}
+
+/// Extracts the shell commands, which are the indented lines, from printed instructions.
+fn commands(told: &str) -> String {
+    told.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn volumes_of_the_release_come_up_as_the_same_cluster() {
+    if !enter(module_path!(), "volumes_of_the_release_come_up_as_the_same_cluster") {
+        return;
+    }
+    let program = Release::V0_1.program();
+    let checkout = Checkout::fresh();
+    checkout.as_released(&program);
+    let said = checkout.type_in(include_str!("containers/found_by_hand.sh"));
+    let cluster_id = said.lines().last().expect("an id");
+
+    checkout.update();
+    run(&mut checkout.compose(&["up", "--detach", "--build"]));
+    let told = checkout.ready();
+    assert!(told.contains("founded by hand"), "{told}");
+    let looked = checkout.type_in(
+        ". ./env
+            strongroom decrypt dusk.sealed
+            strongroom cluster status --output json",
+    );
+    assert!(looked.starts_with("attack at dusk\n"), "{looked}");
+    assert!(looked.contains(cluster_id), "another cluster than {cluster_id}: {looked}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_lean_image_has_no_shell() {
+    if !enter(module_path!(), "the_lean_image_has_no_shell") {
+        return;
+    }
+    let checkout = Checkout::fresh();
+    run(checkout.build("lean", "strongroom:lean").env("DOCKER_BUILDKIT", "1"));
+    let version = run(&mut docker(&["run", "--rm", "--read-only", "strongroom:lean", "--version"]));
+    assert!(version.starts_with("strongroom "), "{version}");
+    let shell = said(&mut docker(&["run", "--rm", "--entrypoint", "sh", "strongroom:lean"]));
+    assert!(
+        shell.is_err_and(|why| why.to_string().contains("not found")),
+        "the lean image has a shell"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn softhsm_tokens_found_a_cluster_of_their_own() {
+    if !enter(module_path!(), "softhsm_tokens_found_a_cluster_of_their_own") {
+        return;
+    }
+    let checkout = Checkout::fresh().with_softhsm();
+    run(&mut checkout.compose(&["build"]));
+    run(&mut checkout.compose(&["up", "--detach"]));
+    let answer = checkout.type_in(&commands(&checkout.ready()));
+    assert!(answer.contains("attack at dawn"), "{answer}");
+    let cluster = Containers::of(&checkout, "docker/softhsm");
+    for node in cluster.client().cluster().await.expect("it answers").nodes {
+        assert_eq!(node.hsm.map(|hsm| hsm.kind.to_string()).as_deref(), Some("pkcs11"));
+    }
+}
+
+/// Builds the image with a real Rust toolchain, then rebuilds it after a source change.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "compiles a release twice: `cargo xtask prove image`"]
+async fn the_image_compiles() {
+    if !enter(module_path!(), "the_image_compiles") {
+        return;
+    }
+    let checkout = Checkout::fresh();
+    let base = format!("BUILD_BASE={}", toolchain());
+    let build = || {
+        let began = Instant::now();
+        let mut command = checkout.build("strongroom", "strongroom:compiled");
+        run(command.args(["--build-arg", &base]).env("DOCKER_BUILDKIT", "1"));
+        began.elapsed().as_secs()
+    };
+    figure("compiled with its dependencies", format!("{} s", build()));
+    let source = checkout.path().join("node/src/main.rs");
+    let text = fs::read_to_string(&source).expect("a source");
+    fs::write(source, text + "// changed\n").expect("a source");
+    figure("compiled after a change", format!("{} s", build()));
+
+    let shell = ["run", "--rm", "--entrypoint", "sh", "strongroom:compiled", "-ec"];
+    let look = |what: &str| run(docker(&shell).arg(what));
+    assert!(look("strongroom --version").starts_with("strongroom "));
+    let materials = look("cat /usr/local/share/sbom/strongroom.cdx.json");
+    let materials: serde_json::Value = serde_json::from_str(&materials).expect("CycloneDX");
+    let components = materials["components"].as_array().expect("components");
+    figure("components in the bill of materials", components.len());
+    assert!(components.iter().any(|component| component["name"] == "rustls"));
+    assert!(look("ls /licenses").lines().any(|name| name.starts_with("rustls-")));
+    let size = run(&mut docker(&["image", "inspect", "--format={{.Size}}", "strongroom:compiled"]));
+    figure(
+        "size of the image",
+        format!("{} MB", size.trim().parse::<u64>().expect("bytes") / 1_000_000),
+    );
+}

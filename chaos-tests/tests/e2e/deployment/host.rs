@@ -1,0 +1,273 @@
+//! Tests how a node interacts with its host: signals, log output, address changes and exit codes.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Signal, binary, reserve_address};
+use chaos_tests::joining_node::{Home, run, said};
+use serde_json::Value;
+use tokio::process::Command;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::e2e::support::{until, until_status};
+
+const SOON: Duration = Duration::from_secs(30);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_signal_but_those_that_say_so_ends_a_node() {
+    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let leader = cluster.leader().await;
+    let signals =
+        [Signal::HUP, Signal::USR1, Signal::USR2, Signal::ALARM, Signal::PROF, Signal::XFSZ];
+    for signal in signals {
+        cluster.signal(leader, signal);
+    }
+    // A fatal signal would have killed the node before it answers this health check.
+    cluster.await_serving(leader).await;
+    assert!(cluster.runs(leader));
+    assert_eq!(cluster.leader().await, leader, "it leads on");
+
+    cluster.signal(leader, Signal::QUIT);
+    let log = cluster.await_own_end(leader, SOON).await;
+    let log = log + &fs::read_to_string(server_log(&cluster, leader)).unwrap();
+    assert!(log.contains("leadership was handed over"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_log_is_moved_away_and_its_level_changes_while_the_node_runs() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = Home::make(folder.path(), "n1", Hsm::Embedded);
+    let (log, aside) = (folder.path().join("node.log"), folder.path().join("node.log.1"));
+    add(&home.config, &format!("[log]\nfile = '{}'\n", log.display()));
+    let newcomer = home.serve().await;
+    let level = |level: &'static [&'static str]| {
+        let mut command = Command::new(binary());
+        command.arg("log-level").args(level).arg("--config").arg(&newcomer.home.config);
+        async move { said(&run(&mut command).await) }
+    };
+    assert_eq!(level(&[]).await, "info\n");
+    assert_eq!(level(&["info,raft_store=debug"]).await, "info,raft_store=debug\n");
+    assert!(level(&["loud,="]).await.contains("such as `info,raft_store=debug`"));
+
+    fs::rename(&log, &aside).unwrap();
+    newcomer.signal(Signal::HUP);
+    until("a new file", SOON, || fs::read_to_string(&log).is_ok_and(|it| it.contains("reloaded")))
+        .await;
+    let first = fs::read_to_string(&aside).unwrap();
+    assert!(
+        first.contains("belongs to no cluster yet")
+            && first.contains("strongroom init --operator-key FILE --config")
+    );
+    assert_eq!(level(&[]).await, "info\n", "as the configuration says");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_stderr_is_lost_goes_on() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = Home::make(folder.path(), "n1", Hsm::Embedded);
+    let (reader, writer) = std::io::pipe().unwrap();
+    let mut command = Command::new(binary());
+    command.arg("server").arg("--config").arg(&home.config).stderr(writer).kill_on_drop(true);
+    let mut server = command.spawn().unwrap();
+    drop((command, reader));
+    let give_up = Instant::now() + SOON;
+    while chaos_tests::joining_node::health(&home.config).await.stdout != b"uninitialised\n" {
+        assert!(server.try_wait().unwrap().is_none() && Instant::now() < give_up);
+        sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_change_is_one_line_in_the_log_and_a_lost_log_stops_no_rotation() {
+    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    for _ in 0..5 {
+        std::net::TcpStream::connect(&cluster.nodes[0].peer_address).unwrap();
+    }
+    assert!(cluster.operator(&["key", "create", "ledger"]).await.status.success());
+    let epoch = cluster.status().await.kek.epoch;
+    cluster.terminate(0);
+    cluster.await_end(0).await;
+    let log = fs::read_to_string(server_log(&cluster, 0)).unwrap();
+    let is_created =
+        |line: &&str| line.contains("CreateKey") && !line.contains(r#""by":"cluster""#);
+    let lines: Vec<_> = log.lines().filter(is_created).collect();
+    assert!(
+        matches!(lines[..], [line] if line.contains("token:") && line.contains("ledger") && line.contains("operation")),
+        "{log}"
+    );
+    assert!(!log.contains("handshake"), "a port check must not be logged: {log}");
+
+    let mut command = Command::new(binary());
+    command.arg("server").arg("--config").arg(&cluster.nodes[0].config);
+    let mut server = command.stderr(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    cluster.await_serving(0).await;
+    drop(server.stderr.take());
+    cluster.client().rotate_kek().await.unwrap();
+    until_status(&cluster, "the rotation ends", SOON, |it| {
+        it.kek.epoch > epoch && it.kek.rewrapped == it.kek.total
+    })
+    .await;
+}
+
+/// A node must exit on a fatal error even if its stderr is a full pipe that is never read.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_has_to_end_does_so_though_nobody_reads_its_stderr() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = Home::make(folder.path(), "n1", Hsm::Embedded);
+    fs::write(&home.data_dir, "no folder").unwrap();
+    let (_reader, mut writer) = std::io::pipe().unwrap();
+    let held = writer.try_clone().unwrap();
+    rustix::io::ioctl_fionbio(&writer, true).unwrap();
+    while std::io::Write::write(&mut writer, &[b'x'; 4096]).is_ok() {}
+    rustix::io::ioctl_fionbio(&writer, false).unwrap();
+    let mut command = Command::new(binary());
+    command.arg("server").arg("--config").arg(&home.config).stderr(held).kill_on_drop(true);
+    let mut server = command.spawn().unwrap();
+    let ended = timeout(SOON, server.wait()).await.expect("it ends").unwrap();
+    assert_eq!(ended.code(), Some(1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_init_system_is_told_what_a_restart_can_not_mend() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = Home::make(folder.path(), "n1", Hsm::Embedded);
+    let bad = folder.path().join("bad.toml");
+    fs::write(&bad, "[node]\n").unwrap();
+    let foreign = folder.path().join("foreign.toml");
+    let text = fs::read_to_string(&home.config).unwrap();
+    let (data, other) = (home.data_dir.display().to_string(), folder.path().join("photos"));
+    fs::create_dir(&other).unwrap();
+    fs::write(other.join("cat.jpg"), "").unwrap();
+    fs::write(&foreign, text.replace(&data, &other.display().to_string())).unwrap();
+    for (config, flags, code) in [
+        (&bad, &["--sysexits"][..], 78),
+        (&bad, &[], 1),
+        (&foreign, &["--sysexits"], 65),
+        (&foreign, &[], 1),
+        (&bad, &["--sysexits", "--nonsense"], 64),
+        (&bad, &["--nonsense"], 1),
+    ] {
+        let mut command = Command::new(binary());
+        let output = run(command.arg("server").arg("--config").arg(config).args(flags)).await;
+        assert_eq!(output.status.code(), Some(code), "{flags:?}: {}", said(&output));
+    }
+
+    for words in [
+        &["init", "--operator-key", "key"][..],
+        &["join", "--token", "sj.x", "--peer", "127.0.0.1:1"],
+        &["recover", "--operator-key", "key"],
+        &["restore", "--operator-key", "key", "--from", "backup", "--identity", "key"],
+    ] {
+        let mut command = Command::new(binary());
+        command.args(words).arg("--sysexits").arg("--config").arg(&bad).current_dir(folder.path());
+        let output = run(&mut command).await;
+        assert_eq!(output.status.code(), Some(78), "{words:?}: {}", said(&output));
+    }
+
+    // With a wrong HSM PIN, the server waits for a new one instead of exiting.
+    drop(home.clone().serve().await);
+    fs::write(home.folder.join("pin"), "0000000000").unwrap();
+    let mut command = Command::new(binary());
+    command.args(["server", "--sysexits", "--config"]).arg(&home.config);
+    command.stderr(Stdio::piped()).kill_on_drop(true);
+    let mut server = command.spawn().unwrap();
+    let mut told = String::new();
+    let mut stderr = tokio::io::BufReader::new(server.stderr.take().unwrap());
+    while !told.contains("waits for another PIN") {
+        let line = tokio::io::AsyncBufReadExt::read_line(&mut stderr, &mut told);
+        assert!(timeout(SOON, line).await.unwrap().unwrap() > 0, "it ended: {told}");
+    }
+    assert!(server.try_wait().unwrap().is_none());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_removed_node_says_so() {
+    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let leader = cluster.leader().await;
+    let removed = (leader + 1) % 3;
+    let name = cluster.nodes[removed].id.to_string();
+    let output = cluster.operator(&["cluster", "remove", &name, "--force", "--yes"]).await;
+    assert!(output.status.success(), "{}", said(&output));
+    let give_up = Instant::now() + SOON;
+    loop {
+        let health = health(&cluster, removed).await;
+        if health["removed"] == true && health["phase"] != "serving" {
+            break;
+        }
+        assert!(Instant::now() < give_up, "{health}");
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert!(cluster.runs(removed), "it waits to be ended");
+    // A removed node rejects even stale reads, because it no longer learns of token revocations.
+    let stale = cluster.direct(removed).stale_cluster().await.unwrap_err();
+    assert_eq!(stale.code(), Some(wire::Code::NoLeader), "{stale}");
+    let config = &cluster.nodes[removed].config;
+    let mut join = chaos_tests::joining_node::join_command(config, ["127.0.0.1:1"], "sj.x");
+    let output = run(join.arg("--sysexits")).await;
+    assert_eq!(output.status.code(), Some(69));
+    let said = said(&output);
+    assert!(!output.status.success() && said.contains("was removed from its cluster"), "{said}");
+}
+
+/// Changes every node's peer address at once. No quorum remains at the old addresses, so
+/// `peers.moved` must supply the new ones.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_members_move_at_once() {
+    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let moved: Vec<_> = (0..3).map(|_| reserve_address().to_string()).collect();
+    let names = cluster.nodes.iter().map(|node| node.name.clone());
+    let places: Vec<_> = names.zip(&moved).map(|(name, to)| format!("'{name}={to}'")).collect();
+    for node in 0..3 {
+        cluster.terminate(node);
+    }
+    for (node, place) in moved.iter().enumerate() {
+        cluster.await_end(node).await;
+        let config = cluster.nodes[node].config.clone();
+        let text = fs::read_to_string(&config).unwrap();
+        let text = text.replace(&cluster.nodes[node].peer_address, place);
+        let all = format!("[peers]\nmoved = [{}]\n", places.join(", "));
+        fs::write(&config, text.replace("[peers]\n", &all)).unwrap();
+    }
+    for node in 0..3 {
+        cluster.start_again(node).await;
+    }
+    for node in 0..3 {
+        cluster.await_serving(node).await;
+    }
+    until_status(&cluster, "three voters", SOON, |status| status.survives.nodes == 1).await;
+
+    let told = || {
+        let logs = (0..3).map(|node| fs::read_to_string(cluster.log_since_restart(node)).unwrap());
+        logs.map(|log| log.matches("MoveMember").count()).sum::<usize>()
+    };
+    until("the state knows where all are", SOON, || told() >= 3).await;
+
+    // Once the new addresses are replicated, the `peers.moved` setting can be removed.
+    for node in 0..3 {
+        let config = cluster.nodes[node].config.clone();
+        let text = fs::read_to_string(&config).unwrap();
+        let kept: Vec<_> = text.lines().filter(|line| !line.starts_with("moved")).collect();
+        fs::write(&config, kept.join("\n")).unwrap();
+        cluster.terminate(node);
+        cluster.restart(node).await;
+    }
+    until_status(&cluster, "three voters", SOON, |status| status.survives.nodes == 1).await;
+}
+
+async fn health(cluster: &DevCluster, node: usize) -> Value {
+    let address = format!("https://{}/v1/sys/health", cluster.nodes[node].address);
+    let mut command = Command::new("curl");
+    let output: Output = run(command.args(["-sS", "--cacert"]).arg(&cluster.ca).arg(address)).await;
+    serde_json::from_slice(&output.stdout).unwrap_or_default()
+}
+
+fn server_log(cluster: &DevCluster, node: usize) -> std::path::PathBuf {
+    cluster.folder().join("data").join(&cluster.nodes[node].name).join("server.log")
+}
+
+fn add(config: &Path, more: &str) {
+    let text = fs::read_to_string(config).unwrap();
+    fs::write(config, text + more).unwrap();
+}

@@ -1,0 +1,46 @@
+//! Tests a cluster with inter-region network latency between its nodes.
+
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan, Wire};
+use chaos_tests::proxy::Link;
+use tokio::time::{Instant, sleep};
+use wire::CreateKey;
+
+use crate::e2e::support::{figure, size};
+
+/// The time limit for a read plus a write. Forwarding and replication take only a few round trips.
+const AT_ONCE: Duration = Duration::from_secs(2);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_far_apart_serve_after_a_rest() {
+    let rest = Duration::from_secs(size("CHAOS_REST_S", 1) as u64);
+    let cluster = DevCluster::start(&Plan { wire: Wire::Proxied, ..Plan::default() }).await;
+    let wire = cluster.wire.as_ref().expect("a proxied wire");
+    let key = |name: &str| CreateKey { name: name.into(), ..CreateKey::default() };
+    cluster.client().create_key(&key("first")).await.expect("made");
+    for round_trip in [80, 150] {
+        for from in cluster.alive() {
+            for to in cluster.alive() {
+                wire.set(from, to, Link::far(Duration::from_millis(round_trip)));
+            }
+        }
+        for node in cluster.alive() {
+            cluster.await_serving(node).await;
+        }
+        let mut slowest = Duration::ZERO;
+        for node in cluster.alive() {
+            // Leave the cluster idle first, so that only heartbeats maintain leadership.
+            sleep(rest).await;
+            let client = cluster.direct(node);
+            let began = Instant::now();
+            client.key("first").await.expect("a read after a rest");
+            let made = client.create_key(&key(&format!("after-{round_trip}-{node}"))).await;
+            made.expect("a change after a rest");
+            slowest = slowest.max(began.elapsed());
+        }
+        let what = format!("slowest read and change after a rest, {round_trip} ms apart");
+        figure(&what, format!("{} ms", slowest.as_millis()));
+        assert!(slowest < AT_ONCE, "{slowest:?}");
+    }
+}

@@ -1,0 +1,12 @@
+//! Tests of the CLI, the REST API, client libraries and metrics.
+
+pub(crate) mod bad_input;
+pub(crate) mod command_line;
+pub(crate) mod dev;
+pub(crate) mod files;
+pub(crate) mod key_commands;
+pub(crate) mod metrics;
+pub(crate) mod openapi;
+pub(crate) mod python_client;
+pub(crate) mod secret_commands;
+pub(crate) mod surface;

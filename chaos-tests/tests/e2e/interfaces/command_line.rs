@@ -1,0 +1,184 @@
+//! Tests CLI usability: node names as arguments, terminal width, closed pipes and unreachable
+//! clusters.
+
+use std::fs::{self, Permissions};
+use std::net::{Ipv4Addr, TcpListener};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Output, Stdio};
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
+use chaos_tests::joining_node::{run, said};
+use chaos_tests::terminal::{answered, printed};
+use serde_json::Value;
+
+use crate::e2e::support::{until, until_status};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_command_line_helps_a_person() {
+    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let survives = |status: &wire::ClusterStatus| status.survives.nodes == 1;
+    until_status(&cluster, "a node may be lost", Duration::from_mins(1), survives).await;
+
+    nodes_have_names(&cluster).await;
+    a_reader_may_leave_early(&cluster);
+    tables_fit_into_the_window(&cluster).await;
+    a_person_is_asked_before_a_key_is_destroyed(&cluster).await;
+    status_finds_the_cluster_behind_addresses_that_hang(&cluster).await;
+    a_loss_is_told_in_one_line(&mut cluster).await;
+}
+
+async fn typed(cluster: &DevCluster, words: &str) -> Output {
+    cluster.operator(&words.split(' ').collect::<Vec<_>>()).await
+}
+
+fn stdout(output: &Output) -> String {
+    assert!(output.status.success(), "{}: {}", output.status, said(output));
+    String::from_utf8(output.stdout.clone()).expect("it prints text")
+}
+
+async fn nodes_have_names(cluster: &DevCluster) {
+    let third = &cluster.nodes[2];
+    let is_cordoned = async || {
+        let status = cluster.status().await;
+        status.nodes.iter().any(|node| node.id == third.id && node.cordoned)
+    };
+    stdout(&typed(cluster, &format!("cluster cordon {}", third.name)).await);
+    assert!(is_cordoned().await);
+    stdout(&typed(cluster, &format!("cluster uncordon {}", third.id)).await);
+    assert!(!is_cordoned().await);
+    let unknown = typed(cluster, "cluster cordon n9").await;
+    assert_eq!(unknown.status.code(), Some(1));
+    assert!(said(&unknown).contains("there is no node n9"), "{}", said(&unknown));
+    let names = stdout(&typed(cluster, "cluster transfer-leader --to n2").await);
+    assert_eq!(names, "");
+}
+
+async fn a_person_is_asked_before_a_key_is_destroyed(cluster: &DevCluster) {
+    stdout(&typed(cluster, "key create letters").await);
+    let asked = |answer: &str| {
+        let command = cluster.operator_command(&["key", "destroy", "letters"]);
+        answered(command.into_std(), answer)
+    };
+    let (status, seen) = asked("no");
+    assert!(!status.success() && seen.contains("can not be read afterwards"), "{seen}");
+    assert!(stdout(&typed(cluster, "key show letters").await).contains("enabled"));
+    let (status, seen) = asked("yes");
+    assert!(status.success() && seen.contains("destroys at"), "{seen}");
+    // Without a terminal there is no confirmation prompt, and the output stays compatible with
+    // existing scripts.
+    stdout(&typed(cluster, "key cancel-destruction letters").await);
+    assert!(stdout(&typed(cluster, "key destroy letters").await).contains("destroyed at"));
+}
+
+/// Checks that commands exit quietly when stdout is closed early, as with `| head`.
+fn a_reader_may_leave_early(cluster: &DevCluster) {
+    let config = cluster.nodes[0].config.display().to_string();
+    for words in [
+        "--help",
+        "completions bash",
+        "status",
+        "cluster ca",
+        "key list -o json",
+        "random --raw 65536",
+        &format!("health --config {config}"),
+    ] {
+        let (reader, writer) = std::io::pipe().expect("a pipe");
+        drop(reader);
+        let mut command =
+            cluster.operator_command(&words.split(' ').collect::<Vec<_>>()).into_std();
+        let child = command.stdin(Stdio::null()).stdout(writer).stderr(Stdio::piped()).spawn();
+        let output = child.and_then(std::process::Child::wait_with_output).expect("it runs");
+        assert!(output.status.success(), "{words}: {}: {}", output.status, said(&output));
+        assert_eq!(said(&output), "", "{words}");
+    }
+}
+
+async fn tables_fit_into_the_window(cluster: &DevCluster) {
+    stdout(&typed(cluster, "key create a-key-with-a-rather-long-name --rotation-period 90d").await);
+    for words in ["status", "cluster status", "cluster status -o wide", "key list"] {
+        for columns in [60, 100] {
+            let command = cluster.operator_command(&words.split(' ').collect::<Vec<_>>());
+            let text = printed(command.into_std(), columns);
+            let widest = text.lines().map(|line| line.trim_end().chars().count()).max();
+            assert!(widest <= Some(columns.into()), "{words} in {columns} columns:\n{text}");
+        }
+    }
+    let piped = stdout(&typed(cluster, "key list").await);
+    let columns: Vec<_> = piped.lines().next().expect("a header").split_whitespace().collect();
+    assert_eq!(columns, ["NAME", "ALGORITHM", "STATE", "VERSION", "CREATED", "ROTATES"]);
+    let names = stdout(&typed(cluster, "key list -o name").await);
+    assert_eq!(names, "a-key-with-a-rather-long-name\n");
+}
+
+async fn status_finds_the_cluster_behind_addresses_that_hang(cluster: &DevCluster) {
+    // These listeners simulate hung nodes: the kernel accepts connections, but nothing responds.
+    let hanging: [TcpListener; 2] =
+        std::array::from_fn(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port"));
+    let mut addresses =
+        hanging.each_ref().map(|it| it.local_addr().expect("bound").to_string()).to_vec();
+    addresses.push(cluster.nodes[1].address.clone());
+    for words in [&["status", "-o", "json"][..], &["key", "list"]] {
+        let mut command = cluster.operator_command(words);
+        let output = run(command.env("STRONGROOM_ADDR", addresses.join(","))).await;
+        let text = stdout(&output);
+        if words[0] == "status" {
+            let status: Value = serde_json::from_str(&text).expect("JSON");
+            assert!(status["cluster"]["leader"].is_u64(), "{text}");
+        }
+    }
+}
+
+async fn a_loss_is_told_in_one_line(cluster: &mut DevCluster) {
+    stdout(&typed(cluster, "status --check").await);
+    cluster.kill(1);
+    cluster.await_end(1).await;
+    let gone = |status: &wire::ClusterStatus| status.survives.nodes == 0;
+    until_status(cluster, "the loss is seen", Duration::from_mins(1), gone).await;
+    let fragile = typed(cluster, "status --check").await;
+    assert_eq!(fragile.status.code(), Some(2), "{}", said(&fragile));
+    assert!(said(&fragile).contains("n2 (id "), "{}", said(&fragile));
+
+    cluster.kill(2);
+    cluster.await_end(2).await;
+    let list = typed(cluster, "key list").await;
+    assert_eq!(list.status.code(), Some(2), "{}", said(&list));
+    let told = said(&list);
+    assert_eq!(told.lines().count(), 1, "{told}");
+    assert!(told.contains("no quorum") && told.contains("n2 (") && told.contains("n3 ("), "{told}");
+    assert!(told.contains(", since 2"), "{told}");
+
+    let status = stdout(&typed(cluster, "status").await);
+    let lines = status.lines().filter(|line| line.starts_with("no quorum"));
+    assert_eq!(lines.count(), 1, "{status}");
+    assert_eq!(typed(cluster, "status --check").await.status.code(), Some(2));
+    let config = cluster.nodes[0].config.display().to_string();
+    let stale = stdout(&typed(cluster, &format!("status --stale --config {config}")).await);
+    assert!(stale.contains("local node") && stale.contains("lineage"), "{stale}");
+}
+
+/// CLI processes hold tokens and private keys, so they must disable core dumps. Linux shows this by
+/// making root the owner of the process's `/proc` files.
+#[tokio::test]
+async fn no_command_can_be_dumped() {
+    const NOBODY: u32 = 65534;
+    let folder = tempfile::tempdir().expect("a folder");
+    let program = folder.path().join("strongroom");
+    fs::copy(binary(), &program).expect("a copy that everybody can run");
+    fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("it is ours");
+    let mut command = Command::new(program);
+    // Reading the token from stdin keeps the process alive while the test inspects it.
+    command.args(["key", "list", "--token-file", "/dev/stdin"]).stdin(Stdio::piped());
+    if rustix::process::geteuid().is_root() {
+        command.uid(NOBODY);
+    }
+    let mut command = command.spawn().expect("it runs");
+    let memory = format!("/proc/{}/mem", command.id());
+    until("its memory is root's", Duration::from_secs(10), || {
+        fs::metadata(&memory).expect("it waits").uid() == 0
+    })
+    .await;
+    command.kill().expect("it waits");
+    command.wait().expect("it ends");
+}

@@ -1,0 +1,157 @@
+//! Tests `strongroom dev` and the getting-started commands in the docs.
+
+use std::fs;
+use std::path::Path;
+use std::process::Output;
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
+use chaos_tests::isolated;
+use chaos_tests::joining_node::said;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::Value;
+use tokio::process::Command;
+use wire::Time;
+
+use crate::e2e::support::until;
+
+const START_MAX: Duration = Duration::from_mins(3);
+
+/// The documentation sections whose commands the test runs. Sections that install software are left
+/// out.
+const PAGES: [(&str, &[&str]); 3] = [
+    ("README.md", &["## A tour", "## Use it from a program"]),
+    ("docs/getting-started/developers.md", &["## The first request", "## Batches"]),
+    ("docs/operating/operations.md", &["## For an auditor"]),
+];
+
+/// A script that extracts and runs the example commands on a node's web start page.
+const START_PAGE: &str = "
+echo 4111 > card.txt
+curl -sS --cacert \"$STRONGROOM_CACERT\" https://127.0.0.1:8443/ | sed 's/<[^>]*>//g' | grep ^strongroom > page.sh
+source page.sh
+strongroom decrypt card.sealed
+";
+
+/// Runs the documented commands verbatim. As after `cargo dev`, the binary is not on `PATH` until
+/// `strongroom-dev/env` is sourced.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_pages_are_typed_word_for_word() {
+    // The docs use fixed ports, so run in a private network namespace.
+    if !isolated::enter(module_path!(), "the_pages_are_typed_word_for_word", Time::now()) {
+        return;
+    }
+    let home = tempfile::tempdir().expect("a folder");
+    let log = fs::File::create(home.path().join("dev.log")).expect("a file");
+    let mut dev = shell(home.path(), "exec \"$PROGRAM\" dev");
+    let mut dev = dev.env("CARGO_PKG_NAME", "strongroom").stdout(log).spawn().expect("it runs");
+    let described = home.path().join("strongroom-dev/cluster.json");
+    until("a whole cluster", START_MAX, || described.exists()).await;
+
+    let commands: String = PAGES.iter().map(|(page, headings)| commands(page, headings)).collect();
+    let script = format!("trap 'echo \"failed: $BASH_COMMAND\"' ERR\n{commands}{START_PAGE}");
+    let typed = shell(home.path(), &script).output().await.expect("it runs");
+    let said = said(&typed);
+    println!("{said}");
+    let failed: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("failed: ")).collect();
+    // This command is meant to fail, because the README's tour has disabled the key by then.
+    assert_eq!(failed, ["strongroom decrypt plan.sealed"]);
+    for shown in [
+        "\nattack at dawn\n",
+        "n1 is killed. To start it again: strongroom dev restart n1\n",
+        "survives       0 nodes",
+        "\nn1 serves\n",
+        "the key is disabled",
+        "\"code\":\"wrong_state\"",
+        "{\"results\":[{\"ciphertext\":",
+        "{\"results\":[{\"problem\":",
+        "\ndevelopment: true\n",
+        "\n4111\n",
+    ] {
+        assert!(said.contains(shown), "nothing shows {shown:?}");
+    }
+
+    let process = Pid::from_raw(i32::try_from(dev.id().expect("it runs")).expect("an id"));
+    // Simulate closing the terminal of `strongroom dev`.
+    kill_process(process.expect("an id"), Signal::HUP).expect("it runs");
+    assert!(dev.wait().await.expect("it ends").success());
+    // All nodes must have stopped, including the restarted one, which is not a child of `strongroom
+    // dev`.
+    for port in [8443, 8453, 8463] {
+        std::net::TcpListener::bind(("127.0.0.1", port)).expect("all nodes are stopped");
+    }
+    let late = shell(home.path(), "\"$PROGRAM\" dev restart n1").output().await.expect("it runs");
+    refused(&late, "the cluster is stopped: `strongroom dev` starts");
+}
+
+fn shell(home: &Path, script: &str) -> Command {
+    let mut shell = Command::new("bash");
+    shell.args(["-c", script]).current_dir(home).kill_on_drop(true);
+    shell.env("PATH", "/usr/bin:/bin").env("PROGRAM", binary());
+    shell
+}
+
+/// Returns the contents of all `sh` code blocks under these headings of a documentation page.
+fn commands(page: &str, headings: &[&str]) -> String {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let text = fs::read_to_string(root.join(page)).expect("the page is there");
+    let mut typed = String::new();
+    for heading in headings {
+        let (_, section) =
+            text.split_once(&format!("\n{heading}\n")).expect("the heading is there");
+        let section = section.split("\n## ").next().expect("there is a first part");
+        let blocks = section.split("```sh\n").skip(1).filter_map(|block| block.split("```").next());
+        typed.extend(blocks);
+    }
+    assert!(!typed.is_empty(), "{page} shows no command");
+    typed
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_node_is_killed_and_restarted() {
+    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let data = cluster.folder().join("data");
+    let type_in = async |words: &[&str]| {
+        let mut command = Command::new(binary());
+        command.arg("dev").args(words).arg("--data-dir").arg(&data);
+        command.output().await.expect("it runs")
+    };
+    let process = || {
+        let text = fs::read(data.join("cluster.json")).expect("it is there");
+        let document: Value = serde_json::from_slice(&text).expect("JSON");
+        document["nodes"][1]["pid"].as_u64().expect("a process id")
+    };
+    let first = process();
+
+    refused(&type_in(&["kill", "n4"]).await, "there is no node \"n4\", but n1, n2, n3");
+    done(&type_in(&["kill", "n2"]).await, "n2 is killed");
+    refused(&type_in(&["kill", "n2"]).await, "n2 does not run");
+    let id = cluster.nodes[1].id.to_string();
+    done(&type_in(&["restart", &id]).await, "n2 serves");
+    cluster.await_serving(1).await;
+    let second = process();
+    assert_ne!(first, second);
+    // Restarting a running node stops it first.
+    done(&type_in(&["restart", "n2"]).await, "n2 serves");
+    assert_ne!(second, process());
+
+    // `dev kill` also finds a node that was started manually.
+    cluster.kill(0);
+    cluster.restart(0).await;
+    done(&type_in(&["kill", "n1"]).await, "n1 is killed");
+    assert!(!cluster.runs(0));
+
+    refused(&type_in(&["--nodes", "5", "kill", "n1"]).await, "cannot be used with");
+    let elsewhere = Command::new(binary()).args(["dev", "kill", "n1"]).current_dir("/").output();
+    refused(&elsewhere.await.expect("it runs"), "strongroom-dev holds no cluster");
+}
+
+fn done(output: &Output, says: &str) {
+    let said = said(output);
+    assert!(output.status.success() && said.contains(says), "{}: {said}", output.status);
+}
+
+fn refused(output: &Output, says: &str) {
+    let said = said(output);
+    assert!(output.status.code() == Some(1) && said.contains(says), "{}: {said}", output.status);
+}

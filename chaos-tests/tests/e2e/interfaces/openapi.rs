@@ -1,0 +1,220 @@
+//! Tests that the `OpenAPI` document is accurate: generated clients work, valid requests are
+//! accepted and invalid ones are rejected. The authorization matrix test checks the documented
+//! roles.
+
+use std::os::unix::fs::symlink;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::isolated::enter;
+use chaos_tests::joining_node::said;
+use chaos_tests::requirements::tool;
+use chaos_tests::tours::{Tour, address, document};
+use client::{Repeat, Request};
+use serde_json::Value;
+use wire::{Code, CreateToken, Time, TokenRole};
+
+use crate::e2e::operations::join::{approve, join_token};
+use crate::e2e::support::{figure, size};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_generated_python_client_makes_the_tour() {
+    let python = tool("STRONGROOM_PYTHON");
+    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let tour = Tour::of(&cluster, "python").await;
+    let generate = ["-m", "openapi_python_client", "generate", "--path", "openapi.json"];
+    let into = ["--meta", "none", "--output-path", "strongroom_client"];
+    // Fail on generator warnings, which mean that part of the document was skipped.
+    let strictly = ["--config", "config.yml", "--fail-on-warning"];
+    tour.run(&python, &[&generate[..], &into, &strictly].concat()).await;
+    tour.run(&python, &["tour.py"]).await;
+    figure("Python client (openapi-python-client): tours made", 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn generated_clients_for_typescript_and_go_make_the_tour() {
+    let (modules, generator) = (tool("TOURS_TYPESCRIPT"), tool("TOURS_GENERATOR"));
+    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+
+    let tour = Tour::of(&cluster, "typescript").await;
+    symlink(&modules, tour.path().join("node_modules")).expect("a link");
+    let program = |name: &str| modules.join(".bin").join(name);
+    tour.run(program("openapi-typescript"), &["openapi.json", "-o", "strongroom.d.ts"]).await;
+    tour.run(program("tsc"), &[]).await;
+    tour.run("node", &["built/tour.js"]).await;
+    figure("TypeScript client (openapi-typescript): tours made", 1);
+
+    let tour = Tour::of(&cluster, "go").await.with("GOTOOLCHAIN", "local");
+    let generator = generator.display().to_string();
+    let generate = ["-jar", &generator, "generate", "-i", "openapi.json", "-g", "go"];
+    // Go enum constants share one namespace, so prefix them with their type's name.
+    let options = "packageName=strongroom,withGoMod=false,enumClassPrefix=true";
+    let only = "models,apis,supportingFiles,apiTests=false,modelTests=false";
+    let into = ["-o", "strongroom", "--additional-properties", options, "--global-property", only];
+    tour.run("java", &[&generate[..], &into].concat()).await;
+    tour.run("go", &["run", "."]).await;
+    figure("Go client (openapi-generator): tours made", 1);
+}
+
+/// Fuzzes the API with Schemathesis. It runs in an isolated network with its own token, and is kept
+/// away from the nodes that form the quorum.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn schemathesis_finds_the_document_true() {
+    let tools = tool("TOURS_SCHEMATHESIS");
+    let test = "schemathesis_finds_the_document_true";
+    if !enter(module_path!(), test, Time::now()) {
+        return;
+    }
+    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let (python, schemathesis) = (tools.join("python"), tools.join("schemathesis"));
+    let quorum: Vec<_> = cluster.nodes.iter().map(|node| node.id.to_string()).collect();
+
+    // Schemathesis also sends each request with a bad credential and expects 401, so turn off login
+    // throttling.
+    cluster.lift_failure_limit(0).await;
+    cluster.permit_export(&cluster.token).await;
+    let signed = with_signatures(&mut cluster).await;
+    let spare = cluster.nodes.last().expect("it joined").id;
+    let walk = Tour::of(&cluster, "schemathesis").await.with("TOUR_DOCUMENT", "openapi.json");
+    let walk = walk.with("TOUR_SPARE_NODE", spare.to_string());
+    let told = walk.run(&python, &["walk.py"]).await;
+    let (_, walked) = told.trim().rsplit_once("= ").expect("it ends with their number");
+    let walked: usize = walked.parse().expect("a number");
+    figure("operations answered 2xx", walked + signed);
+
+    let own = token(&cluster, TokenRole::ALL).await;
+    cluster.permit_export(&own).await;
+    let tokens = cluster.client().all_tokens().await.expect("the tokens");
+    let ids: Vec<_> = tokens.iter().map(|token| &*token.id).collect();
+    let judge = Tour::of(&cluster, "schemathesis").await.with("TOUR_OWN_TOKENS", ids.join(","));
+    let bindings: Vec<_> = tokens.iter().flat_map(|it| &it.bindings).map(|it| &*it.id).collect();
+    let judge = judge.with("TOUR_OWN_BINDINGS", bindings.join(","));
+    let judge = judge.with("TOUR_QUORUM", quorum.join(","));
+    let (address, ca) = (address(&cluster), cluster.ca.display().to_string());
+    let (header, examples) = (format!("Authorization: Bearer {own}"), size("TOURS_EXAMPLES", 5));
+    let run = ["--config-file", "judge.toml", "--no-color", "run", "openapi.json"];
+    let ask = ["--url", &address, "--tls-verify", &ca, "-H", &header, "--request-retries", "3"];
+    let examples = examples.to_string();
+    let seed = size("CHAOS_SEED", 1).to_string();
+    let options = ["--max-examples", &examples, "--generation-database", "none", "--seed", &seed];
+    let told = judge.run(&schemathesis, &[&run[..], &ask, &options].concat()).await;
+    let generated = told.lines().find_map(|line| {
+        let (number, _) = line.trim().split_once(" generated")?;
+        number.replace(',', "").parse::<u64>().ok()
+    });
+    figure("requests by schemathesis", generated.expect("it says how many"));
+    figure("violations of the document", 0);
+}
+
+/// Uses the CLI to exercise the API operations that need operator signatures, and returns their
+/// number. This adds a fourth node.
+async fn with_signatures(cluster: &mut DevCluster) -> usize {
+    let key = cluster.operator_key.display().to_string();
+    let newcomer = cluster.newcomer("n4").await;
+    let token = join_token(cluster, &["--name", "n4"]).await;
+    let (joined, ()) = tokio::join!(newcomer.join(cluster, &token), approve(cluster, "n4"));
+    assert!(joined.status.success(), "{}", said(&joined));
+    let members = cluster.status().await.nodes;
+    let id = members.iter().find(|node| node.name == "n4").expect("it joined").id;
+    newcomer.becomes(cluster, id);
+
+    // `--auto-approve` exercises the `grant_joins` operation.
+    join_token(cluster, &["--name", "n5", "--auto-approve", "--operator-key", &key]).await;
+    let folder = cluster.folder().join("signed");
+    let (kit, change) =
+        (format!("{}/kit", folder.display()), format!("{}/change", folder.display()));
+    let next = format!("{}/next.pem", folder.display());
+    std::fs::create_dir_all(&folder).expect("a folder");
+    let operators = ["cluster", "operators"];
+    let public =
+        operator(cluster, &[&operators[..], &["public", "--operator-key", &next]].concat()).await;
+    let prepare = ["prepare", "--threshold", "1", "--operator", public.trim(), "--out", &change];
+    let sign = ["sign", "--yes", "--change", &change, "--operator-key"];
+    operator(
+        cluster,
+        &[
+            "recovery-kit",
+            "create",
+            "--shares",
+            "1",
+            "--threshold",
+            "1",
+            "--out",
+            &kit,
+            "--operator-key",
+            &key,
+        ],
+    )
+    .await;
+    operator(cluster, &[&operators[..], &prepare].concat()).await;
+    for key in [&key, &next] {
+        operator(cluster, &[&operators[..], &sign, &[key]].concat()).await;
+    }
+    operator(cluster, &[&operators[..], &["rotate", "--change", &change]].concat()).await;
+    ["approve_join", "grant_joins", "pin_recovery_kit", "rotate_operators"].len()
+}
+
+async fn operator(cluster: &DevCluster, arguments: &[&str]) -> String {
+    let output = cluster.operator(arguments).await;
+    assert!(output.status.success(), "{arguments:?}: {}", said(&output));
+    String::from_utf8_lossy(&output.stdout).into_owned()
+}
+
+async fn token(cluster: &DevCluster, roles: &[TokenRole]) -> String {
+    let new = CreateToken { name: "tour".into(), roles: roles.to_vec(), ..CreateToken::default() };
+    cluster.client().create_token(&new).await.expect("a token").token
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_example_of_the_document_is_refused_for_its_form() {
+    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    cluster.permit_export(&cluster.token).await;
+    let (client, examples) = (cluster.direct(0), examples(&document(&cluster).await));
+    figure("examples asked", examples.len());
+    let mut wrong = Vec::new();
+    for (request, id) in examples {
+        if id.starts_with("tail_audit") {
+            // The audit tail is an endless stream, so only check that it starts.
+            client.download(request).await.expect("it begins");
+        } else if let Some(problem) = client.send(request).await.expect("an answer").problem() {
+            let is_wrong = matches!(problem.code, Code::Malformed | Code::InvalidPolicy | Code::Forbidden)
+                // The login example uses a made-up credential, so 401 is expected there.
+                || (problem.code == Code::Unauthenticated && id != "login");
+            if is_wrong {
+                wrong.push(format!("{id}: {problem:?}"));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "examples that do not work:\n  {}", wrong.join("\n  "));
+}
+
+/// Builds a request from each operation's examples, paired with the operation id. Uses `dry_run`
+/// where supported.
+fn examples(document: &Value) -> Vec<(Request, String)> {
+    let mut requests = Vec::new();
+    for (path, item) in document["paths"].as_object().expect("paths") {
+        for (method, operation) in item.as_object().expect("methods") {
+            let path = path.replace("{name}", "payments").replace("{ns}", "default");
+            let named = ["{policy}", "{machine}", "{issuer}"].into_iter();
+            let path = named
+                .fold(path, |path, name| path.replace(name, "example"))
+                .replace("{version}", "1")
+                .replace("{leaf}", "1")
+                .replace("{tile}", "0/000.p/1");
+            let parameters = operation["parameters"].as_array().expect("parameters");
+            let id = parameters.iter().find(|parameter| parameter["name"] == "id");
+            let is_number = id.is_some_and(|id| id["schema"]["type"] == "integer");
+            let id = if is_number { "77".to_owned() } else { "0".repeat(32) };
+            let method = method.to_uppercase().parse().expect("a method");
+            let mut request = Request::new(method, path.replace("{id}", &id), Repeat::Never);
+            if parameters.iter().any(|parameter| parameter["name"] == "dry_run") {
+                request = request.query("dry_run", "true");
+            }
+            let content = operation["requestBody"]["content"].as_object();
+            if let Some(body) = content.and_then(|content| content.values().next()) {
+                request = request.json(&body["example"]).expect("JSON");
+            }
+            requests.push((request, operation["operationId"].as_str().expect("an id").into()));
+        }
+    }
+    requests
+}

@@ -1,0 +1,23 @@
+//! Runs the Python client's test suite (`clients/python/tests`) against a disposable cluster.
+
+use std::path::Path;
+use std::process::Command;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
+use chaos_tests::joining_node::said;
+use chaos_tests::requirements::tool;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_python_client_passes_its_tests() {
+    let python = tool("STRONGROOM_CLIENT_PYTHON");
+    let cluster = DevCluster::start(&Plan::default()).await;
+    let mut tests = Command::new(python);
+    tests.args(["-B", "-m", "pytest", "-p", "no:cacheprovider", "-rs"]);
+    tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/python"));
+    tests.env("STRONGROOM_DEV", cluster.folder().join("data")).env("STRONGROOM_BIN", binary());
+    let output = tests.output().expect("it runs");
+    let said = said(&output);
+    println!("{said}");
+    assert!(output.status.success(), "pytest ended with {}", output.status);
+    assert!(said.contains(" passed") && !said.contains(" skipped"), "a test was left out");
+}

@@ -1,0 +1,254 @@
+//! Tests that requests, commands, configuration files, metrics and Helm values from earlier
+//! releases still work.
+//!
+//! The released interface is recorded in append-only lists in `tests/released/surface`.
+//! `docs/internals/testing.md` explains how a release extends them.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use chaos_tests::dev_cluster::released::{Release, Start};
+use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
+use chaos_tests::joining_node::said;
+use chaos_tests::surface::{self, List};
+use client::Request;
+use serde_json::Value;
+use wire::{Bytes64, Code, CreateKey, Encrypt};
+
+use crate::e2e::support::{self, figure};
+
+fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/surface")
+}
+
+fn list(name: &str) -> List {
+    surface::parse(&fs::read_to_string(folder().join(name)).unwrap_or_default())
+}
+
+/// A binary's public interface (routes, commands, metrics and so on), keyed by the name of the list
+/// file.
+type Surface = BTreeMap<&'static str, List>;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_released_is_gone() {
+    // Bootstrap a new cluster, because some metric labels appear only on a node's first start.
+    let cluster = DevCluster::bootstrap(&Plan::default()).await;
+    let mut current = shown(&cluster, &binary()).await;
+    let values = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/strongroom/values.yaml");
+    let values = fs::read_to_string(values).expect("the chart is part of the checkout");
+    current.insert("helm-values.txt", surface::yaml_keys(&values));
+    current.insert("problems.txt", problems());
+    current.insert("words.txt", words());
+
+    let mut missed = Vec::new();
+    let mut lines = 0;
+    for (name, current) in &current {
+        if std::env::var("CHAOS_SURFACE").is_ok_and(|mode| mode == "extend") {
+            extend(name, current);
+        }
+        let released = list(name);
+        assert!(!released.is_empty(), "{name} is empty");
+        lines += released.values().map(|lines| lines.len() + 1).sum::<usize>();
+        missed.extend(
+            surface::missed(&released, current).into_iter().map(|it| format!("{name}: {it}")),
+        );
+    }
+    missed
+        .extend(exit_codes(&cluster, &binary()).into_iter().map(|it| format!("exit codes: {it}")));
+    missed.extend(configuration(&binary()).into_iter().map(|it| format!("configuration: {it}")));
+    figure("released lines held", lines);
+    assert!(missed.is_empty(), "callers of released programs miss:\n  {}", missed.join("\n  "));
+}
+
+/// Adds new entries from `current` to the list file `name`, keeping its header comment.
+fn extend(name: &str, current: &List) {
+    let path = folder().join(name);
+    let text = fs::read_to_string(&path).unwrap_or_default();
+    let remarks = text.lines().take_while(|line| line.starts_with('#'));
+    let remarks: String = remarks.flat_map(|line| [line, "\n"]).collect();
+    let all = surface::joined(&list(name), current);
+    fs::write(path, remarks + &surface::print(&all)).expect("written");
+}
+
+/// Checks that the recorded lists cover the whole public interface of the newest release's binary.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_lists_hold_all_that_was_released() {
+    let program = Release::NEWEST.program();
+    let cluster = DevCluster::start_of(&Start::of(&program)).await;
+    for (name, shown) in shown(&cluster, &program).await {
+        let lacks = surface::missed(&shown, &list(name)).join("\n  ");
+        assert!(lacks.is_empty(), "{name} does not hold what was released:\n  {lacks}");
+    }
+    let wrong = [exit_codes(&cluster, &program), configuration(&program)].concat();
+    assert!(wrong.is_empty(), "the released program does otherwise:\n  {}", wrong.join("\n  "));
+}
+
+async fn shown(cluster: &DevCluster, program: &Path) -> Surface {
+    let request = Request::get("/v1/openapi.json");
+    let document = cluster.client().call::<Value>(request).await.expect("it answers").value;
+    let (routes, schemas) = surface::http(&document);
+    let mut surface = Surface::from([
+        ("routes.txt", routes),
+        ("schemas.txt", schemas),
+        ("commands.txt", surface::commands(program)),
+    ]);
+    surface.insert("metrics.txt", metrics(cluster, program).await);
+    surface
+}
+
+/// Returns the metrics that the nodes export after some normal requests. Metrics that appear only
+/// after a failure count as present if the binary contains their name.
+async fn metrics(cluster: &DevCluster, program: &Path) -> List {
+    let leader = cluster.leader().await;
+    let follower = cluster.direct((leader + 1) % cluster.nodes.len());
+    let key = CreateKey { name: "measured".into(), ..CreateKey::default() };
+    follower.create_key(&key).await.expect("it is forwarded");
+    let item =
+        Encrypt { plaintext: b"x".to_vec().into(), aad: Bytes64::default(), ..Encrypt::default() };
+    follower.encrypt("measured", &item).await.expect("it is forwarded");
+    cluster.client().snapshot().await.expect("a snapshot");
+
+    let mut shown = List::new();
+    for node in 0..cluster.nodes.len() {
+        let text = support::metrics(cluster, node).await.expect("it answers");
+        surface::metrics(&text, &mut shown);
+    }
+    let program = fs::read(program).expect("it is a file");
+    let program = String::from_utf8_lossy(&program);
+    for (name, lines) in list("metrics.txt") {
+        if !shown.contains_key(&name) && program.contains(&name) {
+            shown.insert(name, lines);
+        }
+    }
+    shown
+}
+
+/// Lists every API error code with its HTTP status.
+fn problems() -> List {
+    let line =
+        |code: &Code| (code.as_str().to_owned(), [format!("status {}", code.status())].into());
+    Code::ALL.iter().map(line).collect()
+}
+
+/// Lists the values of every enum in API requests and responses.
+fn words() -> List {
+    macro_rules! all {
+        ($($of:ident)*) => {
+            List::from([$((
+                stringify!($of).to_owned(),
+                wire::$of::ALL.iter().map(|word| format!("word {word}")).collect(),
+            )),*])
+        };
+    }
+    all! {
+        Algorithm AuditReads AuthMethod Consistency Encoding Export FormatWaitReason HashAlgorithm
+        HsmKind HsmState IssuerKind JwtAlgorithm KekState KeyFormat KeyOrder KeyState LoginMethod
+        MemberRole Minting NamespaceState Origin Phase Protection Purpose RecoveryPath Role Scheme
+        SinkKind StorageState SubjectSource SubjectType SuccessionCause TokenKind TokenParent
+        TokenRole TombstoneState VersionState
+    }
+}
+
+/// Runs the commands listed under each exit code in `exit-codes.txt`, and reports those that exit
+/// differently.
+fn exit_codes(cluster: &DevCluster, program: &Path) -> Vec<String> {
+    // A listener that never responds, to simulate a hung server.
+    let nobody = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
+    let nobody = nobody.local_addr().expect("it is bound").to_string();
+    let config = cluster.nodes[0].config.display().to_string();
+    let scratch = tempfile::tempdir().expect("a folder");
+    let mut wrong = Vec::new();
+    for (code, commands) in list("exit-codes.txt") {
+        let expected: i32 = code.parse().expect("a heading is an exit code");
+        for command in commands {
+            let typed = command.replace("{nobody}", &nobody).replace("{config}", &config);
+            let mut words: Vec<&str> = typed.split_whitespace().collect();
+            let mut run = Command::new(program);
+            run.env("STRONGROOM_ADDR", &cluster.nodes[0].address);
+            run.env("STRONGROOM_CACERT", &cluster.ca).env("STRONGROOM_TOKEN", &cluster.token);
+            while let Some((name, value)) = words[0].split_once('=') {
+                run.env(name, value);
+                words.remove(0);
+            }
+            let output = run.args(words).current_dir(&scratch).output().expect("it runs");
+            if output.status.code() != Some(expected) {
+                let ended = output.status;
+                wrong.push(format!(
+                    "`{command}` ends with {ended}, not {expected}: {}",
+                    said(&output)
+                ));
+            }
+        }
+    }
+    wrong
+}
+
+/// Tries each setting in `configuration.txt` and reports those that the binary rejects.
+///
+/// The lines under a heading form a complete section. If a key has several values, the first is
+/// used while other keys are tested.
+fn configuration(program: &Path) -> Vec<String> {
+    let scratch = tempfile::tempdir().expect("a folder");
+    let file = scratch.path().join("config.toml");
+    let read = |sections: &BTreeMap<&str, String>| {
+        fs::write(&file, sections.values().cloned().collect::<String>()).expect("written");
+        let mut health = Command::new(program);
+        let output = health.args(["health", "--config"]).arg(&file).output().expect("it runs");
+        // An error about `admin.sock` means that the configuration parsed and the command went on
+        // to contact the server.
+        let said = said(&output);
+        if said.contains("admin.sock") { Ok(()) } else { Err(said) }
+    };
+    let text = fs::read_to_string(folder().join("configuration.txt")).expect("it is there");
+    let groups = groups(&text, &scratch.path().display().to_string());
+    // Build a base configuration from the first variant of each required section.
+    let mut base = BTreeMap::new();
+    for section in ["[node]", "[api]", "[peers]", "[admin]", "[hsm]"] {
+        let group = groups.iter().find(|(name, _)| name == section).expect("it is required");
+        base.insert(section, whole(group, None));
+    }
+    let mut wrong = Vec::new();
+    for group in &groups {
+        for line in &group.1 {
+            let mut sections = base.clone();
+            sections.insert(&group.0, whole(group, Some(line)));
+            if let Err(why) = read(&sections) {
+                wrong.push(format!("{} {line}: {}", group.0, why.trim()));
+            }
+        }
+    }
+    let mut unknown = base.clone();
+    unknown.insert("[log]", "[log]\nno_such_key = 1\n".into());
+    assert!(read(&unknown).is_err(), "a configuration is not looked at");
+    wrong
+}
+
+/// Parses `configuration.txt` into section headers and their lines, in file order.
+fn groups(text: &str, scratch: &str) -> Vec<(String, Vec<String>)> {
+    let mut groups: Vec<(String, Vec<String>)> = Vec::new();
+    for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        match line.strip_prefix("  ") {
+            Some(line) => {
+                let (_, lines) = groups.last_mut().expect("a section comes first");
+                lines.push(line.replace("{scratch}", scratch));
+            }
+            None => groups.push((line.to_owned(), Vec::new())),
+        }
+    }
+    groups
+}
+
+/// Renders a TOML section with the first value of each key, overridden by the line `tried`.
+fn whole((section, lines): &(String, Vec<String>), tried: Option<&String>) -> String {
+    let key = |line: &str| line.split(" = ").next().unwrap_or_default().to_owned();
+    let mut values: BTreeMap<String, &String> = BTreeMap::new();
+    for line in lines {
+        values.entry(key(line)).or_insert(line);
+    }
+    values.extend(tried.map(|line| (key(line), line)));
+    let lines: String = values.into_values().flat_map(|line| [line, "\n"]).collect();
+    format!("{section}\n{lines}")
+}

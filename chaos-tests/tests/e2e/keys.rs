@@ -1,0 +1,11 @@
+//! Tests of key operations, and of the HSMs and KEKs that protect the keys.
+
+pub(crate) mod crosscheck;
+pub(crate) mod hsm_faults;
+pub(crate) mod kek_rotation;
+pub(crate) mod lifecycle;
+pub(crate) mod mixed_hsms;
+pub(crate) mod reencrypt;
+pub(crate) mod usage;
+pub(crate) mod vectors;
+pub(crate) mod wrong_pin;

@@ -1,0 +1,81 @@
+//! Tests bulk re-encryption of files and JSON Lines records after a key rotation.
+
+use std::fs;
+use std::path::Path;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::joining_node::{run, said};
+use serde_json::{Value, json};
+use wire::{Bytes64, Decrypt, Encrypt};
+
+/// Enough rows to need more than one batch request.
+const ROWS: u32 = 1_200;
+
+/// Runs a `strongroom` command in `folder`, checks its exit code and parses its JSON output.
+async fn typed(cluster: &DevCluster, folder: &Path, words: &str, code: i32) -> Value {
+    let words: Vec<_> = words.split(' ').chain(["-o", "json"]).collect();
+    let output = run(cluster.operator_command(&words).current_dir(folder)).await;
+    assert_eq!(output.status.code(), Some(code), "{words:?}: {}", said(&output));
+    serde_json::from_slice(&output.stdout).unwrap_or_default()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_campaign_leaves_nothing_under_a_compromised_version() {
+    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    let typed = async |words: &str, code| typed(&cluster, folder, words, code).await;
+    let plain: Vec<u8> = (0..=250).cycle().take(200_000).collect();
+    fs::write(folder.join("plain"), &plain).expect("written");
+    fs::create_dir(folder.join("store")).expect("made");
+    typed("key create orders", 0).await;
+    typed("encrypt -k orders plain --out store/sealed", 0).await;
+    let rows = folder.join("store/rows.jsonl");
+    fs::write(&rows, encrypted_rows(&cluster).await).expect("written");
+    typed("key rotate orders", 0).await;
+    typed("key compromise orders --version 1 --reason leaked", 0).await;
+
+    let campaign = "reencrypt store --pointer /card --aad-pointer /id";
+    let all = json!([{"key": "orders", "version": 1, "ciphertexts": ROWS + 1}]);
+    assert_eq!(typed(&format!("{campaign} --dry-run"), 0).await["left"], all);
+    assert_eq!(typed(campaign, 2).await["left"], all, "nobody has accepted the compromise");
+    let done = typed(&format!("{campaign} --accept-compromised"), 0).await;
+    assert_eq!((&done["reencrypted"], &done["left"]), (&json!(ROWS + 1), &json!([])));
+    let again = typed(campaign, 0).await;
+    assert_eq!((&again["current"], &again["rewritten_files"]), (&json!(ROWS + 1), &json!(0)));
+
+    typed("decrypt store/sealed --out back", 0).await;
+    assert!(fs::read(folder.join("back")).expect("it is there") == plain);
+    let rows = fs::read_to_string(rows).expect("it is there");
+    let last = rows.split("\r\n").nth(ROWS as usize - 1).expect("the line ends are kept");
+    let last: Value = serde_json::from_str(last).expect("JSON");
+    let item = Decrypt {
+        ciphertext: Bytes64::parse(last["card"].as_str().expect("text")).expect("base64"),
+        aad: ROWS.to_string().into_bytes().into(),
+        ..Decrypt::default()
+    };
+    let opened = cluster.client().decrypt("orders", &item).await.expect("it opens");
+    assert_eq!((opened.version, rows.starts_with('\u{feff}')), (2, true));
+    opened.plaintext.expose(|card| assert_eq!(card, ROWS.to_be_bytes()));
+}
+
+/// Returns JSON Lines rows with a byte order mark and CRLF line endings, as written on Windows.
+/// Each ciphertext's AAD is its row id.
+async fn encrypted_rows(cluster: &DevCluster) -> String {
+    let item = |id: &u32| Encrypt {
+        plaintext: id.to_be_bytes().to_vec().into(),
+        aad: id.to_string().into_bytes().into(),
+        scheme: None,
+        version: None,
+    };
+    let mut rows = String::from("\u{feff}");
+    for ids in (1..=ROWS).collect::<Vec<_>>().chunks(wire::BATCH_MAX) {
+        let batch = ids.iter().map(item).collect();
+        let made = cluster.client().encrypt_batch("orders", batch).await.expect("answered");
+        for (id, made) in ids.iter().zip(made) {
+            let row = json!({"id": id, "card": made.expect("encrypted").ciphertext});
+            rows.extend([row.to_string(), "\r\n".to_owned()]);
+        }
+    }
+    rows
+}

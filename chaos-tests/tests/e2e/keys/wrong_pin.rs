@@ -1,0 +1,144 @@
+//! Tests a wrong HSM PIN. Each node tries it only once, even across restarts, and accepts a
+//! corrected PIN without a restart.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, binary};
+use chaos_tests::joining_node::{Home, health, run, said};
+use chaos_tests::quirks::Quirks;
+use chaos_tests::random::Random;
+use tokio::process::Command;
+use tokio::time::{Instant, sleep};
+use wire::{CreateKey, HsmState, Phase};
+
+use crate::e2e::support::{figure, size};
+
+const WRONG: &str = "0000000000";
+const AWAITING_PIN: &str = "awaiting_pin";
+const PATIENCE: Duration = Duration::from_mins(1);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
+    let mut cluster = DevCluster::start(&Plan { hsm: Hsm::SoftHsm, ..Plan::default() }).await;
+    let nodes = 0..cluster.nodes.len();
+    let mut random = Random::new(Random::seed());
+    let mut right = Vec::new();
+    let mut quirks = Vec::new();
+    for node in nodes.clone() {
+        let pin_file = pin_file(&cluster, node);
+        right.push(fs::read_to_string(&pin_file).expect("a PIN"));
+        fs::write(pin_file, WRONG).expect("written");
+        quirks.push(Quirks::install(&cluster.nodes[node].config));
+        cluster.kill(node);
+        cluster.start_again(node).await;
+    }
+    for node in nodes.clone() {
+        await_phase(&cluster.nodes[node].config, AWAITING_PIN).await;
+    }
+
+    let restarts = size("CHAOS_RESTARTS", 20);
+    for restart in 0..restarts {
+        // Randomly interrupt the nodes either during start-up or once they are waiting for a new
+        // PIN.
+        let waits = random.percent(50);
+        for node in nodes.clone() {
+            if restart % 2 == 0 {
+                cluster.kill(node);
+            } else {
+                cluster.terminate(node);
+            }
+            cluster.start_again(node).await;
+        }
+        if waits {
+            for node in nodes.clone() {
+                await_phase(&cluster.nodes[node].config, AWAITING_PIN).await;
+            }
+        } else {
+            sleep(Duration::from_millis(random.within(0..500))).await;
+        }
+    }
+    for (node, quirks) in quirks.iter().enumerate() {
+        let config = &cluster.nodes[node].config;
+        let told = await_phase(config, AWAITING_PIN).await;
+        assert!(told.contains("the PIN is wrong") && told.contains("retry-pin"), "{told}");
+        assert_eq!(quirks.logins(), ["login 160"], "n{node}, after {restarts} restarts");
+        let seen = cluster.direct(node).health().await.expect("it answers");
+        assert_eq!((seen.phase, seen.hsm.state), (Phase::Recovering, HsmState::Unhealthy));
+
+        let probed = hsm("probe", config).await;
+        assert!(probed.contains("the PIN is wrong"), "{probed}");
+        assert_eq!(quirks.logins().len(), 1, "a command presents it no more than a server");
+        let retried = hsm("retry-pin", config).await;
+        assert!(retried.contains("the PIN is wrong"), "{retried}");
+        assert_eq!(quirks.logins(), ["login 160"; 2], "once more, as an operator wished");
+    }
+    figure("restarts with a wrong PIN in the configuration, of each node", restarts);
+    figure("presentations of that PIN before an operator asked for another", 1);
+
+    let processes: Vec<_> = cluster.nodes.iter().map(|node| node.process_id).collect();
+    for (node, pin) in right.iter().enumerate() {
+        fs::write(pin_file(&cluster, node), pin).expect("written");
+    }
+    for node in nodes.clone() {
+        cluster.await_serving(node).await;
+        assert!(cluster.runs(node) && cluster.nodes[node].process_id == processes[node]);
+    }
+    let key = CreateKey { name: "after".into(), ..CreateKey::default() };
+    cluster.client().create_key(&key).await.expect("the slots work");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_node_waits_for_the_right_pin_of_each_kind_of_token() {
+    for hsm in [Hsm::Embedded, Hsm::SoftHsm] {
+        let folder = tempfile::tempdir().expect("a folder");
+        let home = Home::make(folder.path(), "n1", hsm);
+        let pin_file = folder.path().join("pin");
+        let right = fs::read_to_string(&pin_file).expect("a PIN");
+        // Start the node once, because that sets the PIN of an embedded HSM token.
+        drop(home.clone().serve().await);
+        fs::write(&pin_file, WRONG).expect("written");
+        let newcomer = home.start();
+        await_phase(&newcomer.home.config, AWAITING_PIN).await;
+        let refused = run(&mut newcomer.join_command(["127.0.0.1:1"], "sj.x")).await;
+        assert!(said(&refused).contains("the PIN is wrong"), "{}", said(&refused));
+        // The node must tolerate an empty PIN file, which an editor can leave briefly while saving.
+        fs::write(&pin_file, "").expect("written");
+        await_note(&newcomer.home.config, "it is empty").await;
+        fs::write(&pin_file, right).expect("written");
+        await_phase(&newcomer.home.config, "uninitialised").await;
+    }
+}
+
+fn pin_file(cluster: &DevCluster, node: usize) -> PathBuf {
+    cluster.nodes[node].hsm.as_ref().expect("a software HSM").pin_file.clone()
+}
+
+/// Runs a `strongroom hsm` subcommand that must fail, and returns its output.
+async fn hsm(command: &str, config: &Path) -> String {
+    let output = run(Command::new(binary()).args(["hsm", command, "--config"]).arg(config)).await;
+    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
+    said(&output)
+}
+
+/// Waits until `strongroom health` reports `phase`, and returns its full output.
+async fn await_phase(config: &Path, phase: &str) -> String {
+    await_health(config, |told| told.lines().next() == Some(phase)).await
+}
+
+async fn await_note(config: &Path, note: &str) -> String {
+    await_health(config, |told| told.contains(note)).await
+}
+
+async fn await_health(config: &Path, is_it: impl Fn(&str) -> bool) -> String {
+    let give_up = Instant::now() + PATIENCE;
+    loop {
+        let told = said(&health(config).await);
+        if is_it(&told) {
+            return told;
+        }
+        assert!(Instant::now() < give_up, "{}: {told}", config.display());
+        sleep(Duration::from_millis(50)).await;
+    }
+}

@@ -1,0 +1,414 @@
+//! Tests that the current binary can read all data written by earlier releases.
+//!
+//! The archived data directories and their expected contents are in `tests/released/stored`. Each
+//! is opened in a network namespace with the clock set to just after it was archived: see
+//! [`chaos_tests::isolated`].
+
+mod expectations;
+mod make;
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Output;
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::released::Release;
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Stored, binary};
+use chaos_tests::isolated;
+use chaos_tests::joining_node::{Home, run, said};
+use client::Client;
+use serde_json::{Value, json};
+use tokio::process::Command;
+use tokio::time::{Instant, sleep};
+use wire::{Binding, Caller, KeyState, Time};
+
+use self::expectations::{Kept, assert_probes, holds, open_all, opened, stored};
+use crate::e2e::support::audit::{eventually, typed};
+use crate::e2e::support::callers::Person;
+use crate::e2e::support::until_status;
+
+/// Identifies an archived cluster from an earlier release, and its file of expected contents.
+#[derive(Clone, Copy)]
+struct Fixture {
+    release: Release,
+    name: &'static str,
+    base_port: u16,
+}
+
+const EMBEDDED_0_1: Fixture =
+    Fixture { release: Release::V0_1, name: "embedded", base_port: 26400 };
+const SOFTHSM_0_1: Fixture = Fixture { release: Release::V0_1, name: "softhsm", base_port: 26500 };
+const UNCOMMITTED_0_1: Fixture = Fixture { name: "uncommitted", ..SOFTHSM_0_1 };
+const EMBEDDED_0_2: Fixture = Fixture { release: Release::V0_2, ..EMBEDDED_0_1 };
+
+impl Fixture {
+    fn kept(self) -> Kept {
+        Kept::read(self.release, &format!("{}.json", self.name))
+    }
+
+    fn archive(self, suffix: &str) -> Stored {
+        let archive = stored(self.release, &format!("{}{suffix}.tar.xz", self.name));
+        Stored { archive, nodes: 3, base_port: self.base_port }
+    }
+}
+
+/// Which binary the lagging node runs while it catches up on the Raft log.
+#[derive(Clone, Copy, PartialEq)]
+enum Replay {
+    Current,
+    /// The earlier release's binary, which must reach the same state as the current one.
+    Released,
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopped_cluster_opens() {
+    opens("a_stopped_cluster_opens", EMBEDDED_0_1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopped_cluster_on_softhsm_opens() {
+    opens("a_stopped_cluster_on_softhsm_opens", SOFTHSM_0_1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopped_cluster_of_0_2_opens() {
+    opens("a_stopped_cluster_of_0_2_opens", EMBEDDED_0_2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_opens() {
+    opens_killed("a_killed_cluster_opens", EMBEDDED_0_1, Replay::Current).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_on_softhsm_opens() {
+    opens_killed("a_killed_cluster_on_softhsm_opens", SOFTHSM_0_1, Replay::Current).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_of_0_2_opens() {
+    opens_killed("a_killed_cluster_of_0_2_opens", EMBEDDED_0_2, Replay::Current).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_opens_with_an_old_node() {
+    opens_killed("a_killed_cluster_opens_with_an_old_node", EMBEDDED_0_1, Replay::Released).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_on_softhsm_opens_with_an_old_node() {
+    opens_killed(
+        "a_killed_cluster_on_softhsm_opens_with_an_old_node",
+        SOFTHSM_0_1,
+        Replay::Released,
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_of_0_2_opens_with_an_old_node() {
+    opens_killed("a_killed_cluster_of_0_2_opens_with_an_old_node", EMBEDDED_0_2, Replay::Released)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_opens_after_a_year() {
+    opens_after_a_year("a_cluster_opens_after_a_year", EMBEDDED_0_1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_0_2_opens_after_a_year() {
+    opens_after_a_year("a_cluster_of_0_2_opens_after_a_year", EMBEDDED_0_2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_released_backup_restores() {
+    backup_restores("a_released_backup_restores", EMBEDDED_0_1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_of_0_2_restores() {
+    backup_restores("a_backup_of_0_2_restores", EMBEDDED_0_2).await;
+}
+
+async fn opens(test: &str, fixture: Fixture) {
+    let kept = &fixture.kept();
+    if !isolated::enter(module_path!(), test, kept.at) {
+        return;
+    }
+    let cluster = DevCluster::reopen(&binary(), &fixture.archive("-clean"), &[]).await;
+    holds(&cluster, kept).await;
+    assert_probes(&cluster, kept, 0).await;
+    agree(&cluster).await;
+    kit_opens(&cluster).await;
+    a_node_joins(&cluster, "n4", &kept.join_token, true).await;
+    if let Some(granted) = &kept.granted {
+        a_node_joins(&cluster, "n5", granted, false).await;
+    }
+    works_in_the_newest_format(&cluster, fixture.release, kept).await;
+}
+
+async fn opens_killed(test: &str, fixture: Fixture, replay: Replay) {
+    let kept = &fixture.kept();
+    if !isolated::enter(module_path!(), test, kept.at) {
+        return;
+    }
+    let mut cluster = DevCluster::reopen(&binary(), &fixture.archive("-killed"), &[2]).await;
+    if replay == Replay::Released {
+        cluster.set_program(&fixture.release.program());
+        cluster.bring_back(2).await;
+        cluster.await_caught_up().await;
+        agree(&cluster).await;
+        cluster.terminate(2);
+        cluster.set_program(&binary());
+        cluster.restart(2).await;
+    } else {
+        cluster.bring_back(2).await;
+    }
+    cluster.await_caught_up().await;
+    holds(&cluster, kept).await;
+    assert_probes(&cluster, kept, 2).await;
+    assert!(!kept.late.is_empty(), "nothing was made late");
+    assert_eq!(opened(&cluster, kept, &kept.late).await, kept.late.len());
+    works_in_the_newest_format(&cluster, fixture.release, kept).await;
+    agree(&cluster).await;
+}
+
+async fn works_in_the_newest_format(cluster: &DevCluster, release: Release, kept: &Kept) {
+    newest_format(cluster).await;
+    match release {
+        Release::V0_1 => {
+            old_tokens_keep_their_reach(cluster, &kept.tokens.operator, &kept.tokens.user).await;
+        }
+        Release::V0_2 => audit_log_continues(cluster),
+    }
+}
+
+/// Checks that audit exports from the earlier release still verify, and that the running cluster's
+/// audit log extends them.
+fn audit_log_continues(cluster: &DevCluster) {
+    for export in ["audit.jsonl", "audit-tiles"] {
+        typed(cluster, &format!("audit verify data/beside/{export} --whole"), 0);
+    }
+    typed(cluster, "audit export --tiles now", 0);
+    typed(cluster, "audit verify now --whole --checkpoint data/beside/audit-tiles/checkpoint", 0);
+}
+
+/// The archived leader has uncommitted entries that no other node has. With the longest log it is
+/// re-elected, and the current binary must commit them.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_only_the_leader_had_is_committed() {
+    let kept = UNCOMMITTED_0_1.kept();
+    if !isolated::enter(module_path!(), "what_only_the_leader_had_is_committed", kept.at) {
+        return;
+    }
+    let away = (kept.leader + 1) % 3;
+    let mut cluster = DevCluster::reopen(&binary(), &UNCOMMITTED_0_1.archive(""), &[away]).await;
+    assert!(!kept.uncommitted.is_empty(), "nothing was left uncommitted");
+    for key in &kept.uncommitted {
+        let found = cluster.client().key(key).await;
+        assert!(found.is_ok(), "{key} was in the longest log: {found:?}");
+    }
+    cluster.bring_back(away).await;
+    cluster.await_caught_up().await;
+    holds(&cluster, &kept).await;
+    agree(&cluster).await;
+}
+
+/// Opens an archived cluster with the clock a year ahead. Keys due for destruction are destroyed,
+/// and nothing else is lost.
+async fn opens_after_a_year(test: &str, fixture: Fixture) {
+    let kept = fixture.kept();
+    let later = Time(kept.at.0 + 370 * 24 * 3_600_000);
+    if !isolated::enter(module_path!(), test, later) {
+        return;
+    }
+    let cluster = DevCluster::reopen(&binary(), &fixture.archive("-clean"), &[]).await;
+    let is_due = |key: &&Value| {
+        let destroyed = key["destroy_at"].as_str().map(str::parse::<Time>);
+        destroyed.is_some_and(|at| at.expect("a time") <= later)
+    };
+    let due: Vec<_> = kept.keys.iter().filter(is_due).collect();
+    assert!(!due.is_empty(), "nothing is due");
+    for key in due {
+        let name = key["name"].as_str().expect("it has a name");
+        let give_up = Instant::now() + Duration::from_mins(1);
+        while cluster.client().key(name).await.expect("it is there").state != KeyState::Destroyed {
+            assert!(Instant::now() < give_up, "{name} is not destroyed");
+            sleep(Duration::from_millis(50)).await;
+        }
+    }
+    assert_eq!(opened(&cluster, &kept, &kept.values).await, kept.values.len());
+    agree(&cluster).await;
+}
+
+/// Restores a backup made by an earlier release, using its tombstone list and recovery kit shares.
+async fn backup_restores(test: &str, fixture: Fixture) {
+    let kept = fixture.kept();
+    if !isolated::enter(module_path!(), test, kept.at) {
+        return;
+    }
+    let scratch = tempfile::tempdir().expect("a folder");
+    let data = fixture.archive("-clean").unpack(scratch.path());
+    let beside = data.join("beside");
+    let backup = beside.join("whole.backup");
+    let identity = beside.join("second.key");
+    let mut verify = Command::new(binary());
+    verify.args(["-o", "json", "backup", "verify"]).arg(&backup).arg("--identity").arg(&identity);
+    let shown: Value = serde_json::from_str(&succeeded(run(&mut verify).await)).expect("JSON");
+    assert_eq!(shown["cluster_id"], kept.cluster["cluster_id"], "{shown}");
+    assert_eq!(shown["keys"], kept.keys.len() - kept.created_after_backup.len(), "{shown}");
+
+    let home = Home::make(&scratch.path().join("r1"), "r1", Hsm::Embedded);
+    let mut restore = Command::new(binary());
+    restore.arg("restore").arg("--config").arg(&home.config).arg("--from").arg(&backup);
+    restore.arg("--identity").arg(identity);
+    restore.arg("--tombstones").arg(beside.join("tombstones"));
+    restore.arg("--operator-key").arg(data.join("operator.pem"));
+    restore.args(["--reason", "to see that it opens"]);
+    for share in &shares(&beside.join("kit"))[1..] {
+        restore.arg("--kit-share").arg(share);
+    }
+    let told: Value = serde_json::from_str(&succeeded(run(&mut restore).await)).expect("JSON");
+    let word = |name: &str| told[name].as_str().expect("a string").to_owned();
+    let address = home.listens[0].to_string();
+    let server = home.start();
+    let builder = Client::builder([address]).ca_pem(word("ca")).token(word("token"));
+    let client = builder.build().expect("a client");
+    let give_up = Instant::now() + Duration::from_mins(1);
+    while let Err(error) = client.cluster().await {
+        assert!(Instant::now() < give_up, "{error}");
+        sleep(Duration::from_millis(50)).await;
+    }
+    let mut values = kept.values.clone();
+    values.retain(|[key, ..]| !kept.created_after_backup.contains(key));
+    assert_eq!(open_all(std::slice::from_ref(&client), &kept, &values).await, values.len());
+    if let Some(backup) = &kept.key_backup {
+        // This key is newer than the cluster backup, so it can only be restored from its single-key
+        // backup.
+        let root = Person { client, principal: String::new() };
+        root.call("GET /v1/keys/ed25519").await.is("not_found");
+        root.ask("POST /v1/keys/restore", json!({"backup": backup})).await.ok();
+        let probe = kept.probes.iter().find(|probe| probe.path == "/v1/keys/ed25519/verify");
+        probe.expect("the release signed with the key").assert_holds(&root).await;
+    }
+    drop(server);
+}
+
+/// Waits until all nodes are at the same log index, asserting that equal indexes have equal state
+/// digests.
+pub(crate) async fn agree(cluster: &DevCluster) {
+    let give_up = Instant::now() + Duration::from_secs(30);
+    loop {
+        let status = cluster.status().await;
+        let digests: Vec<_> =
+            status.nodes.iter().filter_map(|node| node.state_digest.as_ref()).collect();
+        for (one, other) in digests.iter().zip(digests.iter().skip(1)) {
+            assert!(one.index != other.index || one.value == other.value, "{digests:?}");
+        }
+        if digests.len() == cluster.nodes.len()
+            && digests.iter().all(|digest| digest.index == digests[0].index)
+        {
+            return;
+        }
+        assert!(Instant::now() < give_up, "never at one index: {digests:?}");
+        sleep(Duration::from_millis(20)).await;
+    }
+}
+
+/// Waits until the fully upgraded cluster has switched to the newest state format.
+pub(crate) async fn newest_format(cluster: &DevCluster) {
+    until_status(cluster, "the newest format", Duration::from_secs(30), |status| {
+        let newest = status.nodes.iter().filter_map(|node| node.format_max).max();
+        status.format_switch.is_none() && newest == Some(status.format)
+    })
+    .await;
+}
+
+/// Checks that tokens from release 0.1 keep their permissions after an upgrade: the operator can
+/// still grant any role, and the user is limited to the `default` namespace.
+pub(crate) async fn old_tokens_keep_their_reach(cluster: &DevCluster, operator: &str, user: &str) {
+    let root = Person::first(cluster);
+    let (operator, user) = (root.with_token(operator), root.with_token(user));
+    assert_eq!(root.call("GET /v1/cluster/settings").await.ok()["minting"], "open");
+    let held = async |who: &Person| {
+        let caller: Caller =
+            serde_json::from_value(who.call("GET /v1/auth/self").await.ok()).unwrap();
+        let line = |it: &Binding| format!("{} {} {}", it.role, it.scope, it.inherited);
+        caller.bindings.iter().map(line).collect::<BTreeSet<_>>()
+    };
+    let inherited = ["admin cluster true", "operator cluster false"].map(String::from).into();
+    eventually("the operator inherits `admin`", async || held(&operator).await == inherited).await;
+    assert_eq!(held(&user).await, ["user namespace:default false".to_owned()].into());
+
+    root.key("default", json!({"name": "upgraded"})).await;
+    let minted = operator.ask("POST /v1/tokens", json!({"name": "t", "roles": ["user"]})).await;
+    root.holding(&minted.ok()).encrypt("default", "upgraded").await.ok();
+    user.encrypt("default", "upgraded").await.ok();
+    root.namespace("later").await;
+    user.encrypt("later", "k").await.is("forbidden");
+    root.encrypt("later", "k").await.ok();
+
+    let admins = root.call("GET /v1/cluster/bindings?role=admin").await.ok();
+    let mut admins = admins["bindings"].as_array().unwrap().iter();
+    let binding = admins.find(|it| it["subject"] == operator.principal).expect("it is listed");
+    operator.call("GET /v1/cluster/policies").await.ok();
+    root.call(&format!("DELETE /v1/cluster/bindings/{}", binding["id"].as_str().unwrap()))
+        .await
+        .ok();
+    operator.call("GET /v1/cluster/policies").await.is("forbidden");
+    operator.call("GET /v1/cluster").await.ok();
+}
+
+async fn kit_opens(cluster: &DevCluster) {
+    let shares = shares(&cluster.data().join("beside/kit"));
+    let [_, second, third] = &shares[..] else { panic!("three shares: {shares:?}") };
+    let drill = ["recovery-kit", "drill", "--share", text(second), "--share", text(third)];
+    succeeded(cluster.operator(&drill).await);
+
+    let (sealed, plain) = (cluster.data().join("beside/plan.sealed"), "beside/plan.txt");
+    if !sealed.exists() {
+        return;
+    }
+    let out = cluster.folder().join("plan");
+    succeeded(cluster.operator(&["decrypt", text(&sealed), "--out", text(&out)]).await);
+    let same =
+        fs::read(out).expect("written") == fs::read(cluster.data().join(plain)).expect("kept");
+    assert!(same, "the envelope file opens as other bytes");
+}
+
+/// Joins a node with a stored join token and, if it needs approval, with a stored operator key.
+async fn a_node_joins(cluster: &DevCluster, name: &str, token: &str, approved: bool) {
+    let newcomer = cluster.newcomer(name).await;
+    let approve = async {
+        let give_up = Instant::now() + Duration::from_mins(1);
+        while approved && cluster.client().joins().await.expect("it answers").is_empty() {
+            assert!(Instant::now() < give_up, "nobody asks to be let in");
+            sleep(Duration::from_millis(50)).await;
+        }
+        if approved {
+            let key = text(&cluster.operator_key);
+            let approve = ["cluster", "approve", name, "--yes", "--operator-key", key];
+            succeeded(cluster.operator(&approve).await);
+        }
+    };
+    let (joined, ()) = tokio::join!(newcomer.join(cluster, token), approve);
+    succeeded(joined);
+}
+
+fn shares(kit: &Path) -> Vec<PathBuf> {
+    let mut files: Vec<_> =
+        fs::read_dir(kit).expect("the kit").map(|entry| entry.expect("a file").path()).collect();
+    files.sort();
+    files
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().expect("a plain path")
+}
+
+fn succeeded(output: Output) -> String {
+    assert!(output.status.success(), "{}", said(&output));
+    String::from_utf8(output.stdout).expect("text")
+}

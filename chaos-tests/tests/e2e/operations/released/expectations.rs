@@ -1,0 +1,265 @@
+//! Checks a cluster archived by an earlier release against its recorded expectations.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use chaos_tests::dev_cluster::DevCluster;
+use chaos_tests::dev_cluster::released::Release;
+use client::{Client, Error, Request};
+use serde::Deserialize;
+use serde_json::Value;
+use sha2::{Digest as _, Sha256};
+use tokio::task::JoinSet;
+use wire::{Code, Decrypt, ListKeys, Time};
+
+use crate::e2e::support::callers::{Answer, Person};
+use crate::e2e::support::figure;
+
+/// The expected contents of an archived cluster. Response fields added by later releases are
+/// ignored.
+#[derive(Debug, Deserialize)]
+pub(super) struct Kept {
+    /// A time just after the archived cluster was stopped.
+    pub(super) at: Time,
+    /// Key name, then base64 ciphertext, AAD and plaintext. A long plaintext is stored as
+    /// `sha256:<hash>`.
+    pub(super) values: Vec<[String; 4]>,
+    /// Ciphertexts created while one node was already stopped, so that it must catch up on their
+    /// keys.
+    #[serde(default)]
+    pub(super) late: Vec<[String; 4]>,
+    /// Keys whose state makes every cryptographic operation fail.
+    pub(super) wrong_state: Vec<String>,
+    pub(super) disabled_versions: Vec<(String, u32)>,
+    pub(super) tokens: Tokens,
+    pub(super) revoked: String,
+    /// A join token that still needs an operator's approval.
+    pub(super) join_token: String,
+    /// A join token that operators approved in advance.
+    pub(super) granted: Option<String>,
+    pub(super) keys: Vec<Value>,
+    pub(super) settings: Value,
+    pub(super) cluster: Value,
+    /// The node that was leader when its followers were paused. Only its log has the `uncommitted`
+    /// keys.
+    #[serde(default)]
+    pub(super) leader: usize,
+    #[serde(default)]
+    pub(super) uncommitted: Vec<String>,
+    /// Requests whose responses depend on stored state: signatures, MACs, policies, audit records.
+    #[serde(default)]
+    pub(super) probes: Vec<Probe>,
+    /// Keys that the backup of the cluster does not contain.
+    #[serde(default)]
+    pub(super) created_after_backup: Vec<String>,
+    /// The backup of one key, in base64.
+    pub(super) key_backup: Option<String>,
+}
+
+/// One API token for each role.
+#[derive(Debug, Deserialize)]
+pub(super) struct Tokens {
+    pub(super) officer: String,
+    pub(super) user: String,
+    pub(super) auditor: String,
+    pub(super) operator: String,
+}
+
+/// A request and its expected response. In the file it is a list of these fields.
+#[derive(Debug, Deserialize)]
+pub(super) struct Probe {
+    method: String,
+    pub(super) path: String,
+    body: Value,
+    /// The token to send, or `None` for the bootstrap token.
+    token: Option<String>,
+    status: u16,
+    response: Value,
+}
+
+impl Probe {
+    pub(super) async fn assert_holds(&self, caller: &Person) {
+        let Answer { call, response, body } =
+            caller.ask(&format!("{} {}", self.method, self.path), self.body.clone()).await;
+        assert_eq!(response.status, self.status, "{call}: {body}");
+        assert!(contains(&body, &self.response), "{call}: {body} lacks {}", self.response);
+    }
+}
+
+pub(super) fn stored(release: Release, name: &str) -> PathBuf {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/stored");
+    folder.join(release.commit()).join(name)
+}
+
+impl Kept {
+    pub(super) fn read(release: Release, name: &str) -> Self {
+        let text = fs::read_to_string(stored(release, name)).expect("it is part of the checkout");
+        serde_json::from_str(&text).expect("it says what must be true")
+    }
+}
+
+/// Asserts that the running cluster has the expected keys, settings, ciphertexts and token
+/// permissions.
+pub(super) async fn holds(cluster: &DevCluster, kept: &Kept) {
+    let shown = |path: &str| {
+        let (client, path) = (cluster.client(), path.to_owned());
+        async move { client.call::<Value>(Request::get(path)).await.expect("it answers").value }
+    };
+    let same = |what: &str, kept: &Value, shown: &Value| {
+        for (field, value) in kept.as_object().expect("an object") {
+            assert_eq!(&shown[field], value, "{field} of {what}");
+        }
+    };
+    for key in &kept.keys {
+        let name = key["name"].as_str().expect("it has a name");
+        let (mut key, now) = (key.clone(), shown(&format!("/v1/keys/{name}")).await);
+        // The switch to state format 4 rotates each AES-128 key once, so allow exactly one extra
+        // version.
+        let next = key["primary_version"].as_u64().map(|primary| primary + 1);
+        let is_before_format_4 = kept.cluster["format"].as_u64() < Some(4);
+        if is_before_format_4
+            && now["algorithm"] == "aes-128-gcm"
+            && now["primary_version"].as_u64() == next
+        {
+            assert!(shown("/v1/cluster").await["format"].as_u64() >= Some(4), "{name} was rotated");
+            let moved = ["primary_version", "updated_at", "revision"];
+            key.as_object_mut().expect("an object").retain(|field, _| !moved.contains(&&**field));
+        }
+        same(name, &key, &now);
+    }
+    same("the settings", &kept.settings, &shown("/v1/cluster/settings").await);
+    let mut before = kept.cluster.clone();
+    let format = before["format"].take().as_u64().expect("a number");
+    let status = shown("/v1/cluster").await;
+    before.as_object_mut().expect("an object").remove("format");
+    same("the cluster", &before, &status);
+    assert!(status["format"].as_u64().expect("a number") >= format, "{status}");
+
+    assert_eq!(opened(cluster, kept, &kept.values).await, kept.values.len());
+    figure("released values judged", kept.values.len());
+    duties_hold(cluster, kept).await;
+}
+
+/// Replays every recorded request through this node and checks the response.
+pub(super) async fn assert_probes(cluster: &DevCluster, kept: &Kept, node: usize) {
+    let node = Person::nobody(cluster).at(node);
+    for probe in &kept.probes {
+        probe.assert_holds(&node.with_token(probe.token.as_ref().unwrap_or(&cluster.token))).await;
+    }
+}
+
+/// Whether `actual` equals `expected`, apart from additional fields and list items at any depth.
+fn contains(actual: &Value, expected: &Value) -> bool {
+    match (actual, expected) {
+        (Value::Object(actual), Value::Object(expected)) => expected
+            .iter()
+            .all(|(name, expected)| actual.get(name).is_some_and(|it| contains(it, expected))),
+        (Value::Array(actual), Value::Array(expected)) => {
+            actual.is_empty() == expected.is_empty()
+                && expected.iter().all(|expected| actual.iter().any(|it| contains(it, expected)))
+        }
+        _ => actual == expected,
+    }
+}
+
+/// Asserts that each token has the permissions of its role and no others.
+async fn duties_hold(cluster: &DevCluster, kept: &Kept) {
+    let Tokens { officer, user, auditor, operator } = &kept.tokens;
+    let encrypt = format!("/v1/keys/{}/encrypt", kept.values[0][0]);
+    let tries = [
+        (officer, "/v1/keys", r#"{"name":"never-made"}"#),
+        (user, &*encrypt, r#"{"plaintext":"aGk="}"#),
+        (operator, "/v1/cluster/snapshot", ""),
+    ];
+    for (token, who) in
+        [(officer, "officer"), (user, "user"), (auditor, "auditor"), (operator, "operator")]
+    {
+        let client = client_with(cluster, token);
+        for (allowed, path, body) in &tries {
+            let request = Request::usage(*path).query("dry_run", true);
+            let request = request.raw("application/json", *body);
+            let answered = client.send(request).await.expect("it answers");
+            let refused = answered.problem().map(|problem| problem.code);
+            let expected = (*allowed != token).then_some(Code::Forbidden);
+            assert_eq!(refused, expected, "{path} by the {who}");
+        }
+        let listed = client.all_keys(&ListKeys::default()).await;
+        assert_eq!(listed.is_ok(), token != operator, "keys are shown to the {who}: {listed:?}");
+    }
+    let refused = client_with(cluster, &kept.revoked).cluster().await;
+    let refused = refused.expect_err("a revoked token is refused").code();
+    assert_eq!(refused, Some(Code::Unauthenticated));
+}
+
+fn client_with(cluster: &DevCluster, token: &str) -> Client {
+    let addresses = cluster.nodes.iter().map(|node| node.address.clone());
+    let builder = Client::builder(addresses).ca_file(&cluster.ca).expect("the CA is a file");
+    builder.token(token).build().expect("the addresses are good")
+}
+
+/// Decrypts the stored ciphertexts across all nodes, and returns how many gave the expected
+/// plaintext or error.
+pub(super) async fn opened(cluster: &DevCluster, kept: &Kept, values: &[[String; 4]]) -> usize {
+    let client = client_with(cluster, &kept.tokens.user);
+    let nodes: Vec<_> = cluster.alive().into_iter().map(|node| client.pinned(node)).collect();
+    open_all(&nodes, kept, values).await
+}
+
+pub(super) async fn open_all(clients: &[Client], kept: &Kept, values: &[[String; 4]]) -> usize {
+    let decode = |text: &str| STANDARD.decode(text).expect("base64");
+    let values: Vec<_> = values
+        .iter()
+        .map(|[key, ciphertext, aad, plaintext]| {
+            let ciphertext = decode(ciphertext);
+            let version = version_of(&ciphertext);
+            let refused = kept.wrong_state.contains(key)
+                || kept.disabled_versions.contains(&(key.clone(), version));
+            (key.clone(), ciphertext, decode(aad), (!refused).then(|| plaintext.clone()))
+        })
+        .collect();
+    let (values, next) = (Arc::new(values), Arc::new(AtomicUsize::new(0)));
+    let mut callers = JoinSet::new();
+    for caller in 0..8 {
+        let client = clients[caller % clients.len()].clone();
+        let (values, next) = (Arc::clone(&values), Arc::clone(&next));
+        callers.spawn(async move {
+            let mut good = 0;
+            while let Some(value) = values.get(next.fetch_add(1, Ordering::Relaxed)) {
+                let (key, ciphertext, aad, expected) = value;
+                let item = Decrypt {
+                    ciphertext: ciphertext.clone().into(),
+                    aad: aad.clone().into(),
+                    ..Decrypt::default()
+                };
+                let found = match client.decrypt(key, &item).await {
+                    Ok(found) => Some(found.plaintext.expose(told)),
+                    Err(Error::Problem(problem)) if problem.code == Code::WrongState => None,
+                    Err(error) => panic!("a value of {key}: {error}"),
+                };
+                assert_eq!(found.is_some(), expected.is_some(), "a value of {key}");
+                good += usize::from(
+                    found
+                        .zip(expected.as_ref())
+                        .is_none_or(|(it, was)| it.iter().any(|form| form == was)),
+                );
+            }
+            good
+        });
+    }
+    callers.join_all().await.into_iter().sum()
+}
+
+/// Returns both forms in which a plaintext may be recorded: base64 and its SHA-256 hash.
+pub(super) fn told(bytes: &[u8]) -> [String; 2] {
+    [STANDARD.encode(bytes), format!("sha256:{}", hex::encode(Sha256::digest(bytes)))]
+}
+
+/// Reads the key version from a ciphertext header: format (1 byte), suite (1), key id (16), version
+/// (4).
+fn version_of(ciphertext: &[u8]) -> u32 {
+    u32::from_be_bytes(ciphertext[18..22].try_into().expect("four bytes"))
+}

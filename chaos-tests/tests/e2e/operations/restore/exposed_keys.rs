@@ -1,0 +1,115 @@
+//! Tests that after an HSM is lost, signing, MAC and key agreement keys are reported as exposed but
+//! not rotated automatically, because third parties rely on them.
+
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::released::{Release, Start};
+use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
+use wire::KeyToRotate;
+
+use crate::e2e::operations::released::newest_format;
+use crate::e2e::support::audit::{eventually, typed};
+use crate::e2e::support::{metric, until_status};
+
+const LIMIT: Duration = Duration::from_mins(1);
+/// Test keys that must not be rotated automatically, each named after its algorithm.
+pub(super) const PINNED: [&str; 4] = ["ed25519", "hmac-sha256", "ml-kem-768", "x25519"];
+
+pub(super) fn create_keys(cluster: &DevCluster) {
+    typed(cluster, "key create data", 0);
+    for algorithm in PINNED {
+        typed(cluster, &format!("key create {algorithm} --algorithm {algorithm}"), 0);
+    }
+}
+
+pub(super) async fn assert_only_the_data_key_is_rotated(cluster: &DevCluster) {
+    let client = cluster.client();
+    assert_eq!(client.key("data").await.unwrap().primary_version, 2);
+    for name in PINNED {
+        assert_eq!(client.key(name).await.unwrap().primary_version, 1, "{name}");
+    }
+    assert_eq!(names(&cluster.status().await.keys_to_rotate), PINNED);
+}
+
+fn names(keys: &[KeyToRotate]) -> Vec<&str> {
+    keys.iter().map(|key| key.name.as_str()).collect()
+}
+
+/// Evicts the last node with `--hsm-lost`, and waits for the resulting key rotation.
+async fn lose_an_hsm(cluster: &mut DevCluster) {
+    cluster.lead(0).await;
+    let lost = cluster.nodes.len() - 1;
+    cluster.kill(lost);
+    typed(cluster, &format!("cluster evict {} --hsm-lost --yes", cluster.nodes[lost].id), 0);
+    until_status(cluster, "the rotation ends", LIMIT, |it| it.exposures[0].rotated_at.is_some())
+        .await;
+    assert_only_the_data_key_is_rotated(cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn exposed_keys_fail_the_check_until_their_owners_decide() {
+    let mut cluster = DevCluster::start(&Plan { nodes: 5, ..Plan::default() }).await;
+    create_keys(&cluster);
+    lose_an_hsm(&mut cluster).await;
+    let gauge = async || metric(&cluster, 1, "strongroom_exposed_keys").await;
+    eventually("a follower counts them", async || gauge().await == Some(4)).await;
+
+    typed(&cluster, "key create later --algorithm ed25519", 0);
+    for (command, resolved) in [
+        ("key rotate ed25519", 0),
+        ("key compromise ed25519 --version 1 --reason lost", 1),
+        ("key compromise hmac-sha256 --reason lost", 2),
+        ("key accept-exposure ml-kem-768 --reason found", 3),
+        ("key accept-exposure x25519 --reason found", 4),
+    ] {
+        assert!(typed(&cluster, "status --check", 2).contains("EXPOSED KEYS"));
+        typed(&cluster, command, 0);
+        assert_eq!(names(&cluster.status().await.exposed_keys), PINNED[resolved..], "{command}");
+    }
+    until_status(&cluster, "a node may be lost", LIMIT, |it| it.survives.nodes > 0).await;
+    assert!(!typed(&cluster, "status --check", 0).contains("their owners"));
+    eventually("the alert ends", async || gauge().await == Some(0)).await;
+    assert!(typed(&cluster, "audit search --action update_key -o json", 0).contains("accepted"));
+}
+
+async fn upgrade(cluster: &mut DevCluster, node: usize) {
+    cluster.kill(node);
+    cluster.await_end(node).await;
+    cluster.set_program(&binary());
+    cluster.restart(node).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_mixed_cluster_agrees_on_an_eviction() {
+    let mut cluster = DevCluster::start_of(&Start::of(&Release::V0_2.program())).await;
+    create_keys(&cluster);
+    upgrade(&mut cluster, 0).await;
+    let upgraded = cluster.direct(0);
+    let acceptance = wire::AcceptExposure { reason: "found".into() };
+
+    // A leader on the old release must reject request options that it does not know, instead of
+    // ignoring them.
+    cluster.lead(1).await;
+    let sign = wire::Sign { message: Some(vec![1].into()), ..wire::Sign::default() };
+    eventually("it forwards", async || upgraded.sign("ed25519", &sign).await.is_ok()).await;
+    upgraded.sign_with("ed25519", &sign.with_version(Some(1))).await.unwrap_err();
+    upgraded.stage_version("ed25519").await.unwrap_err();
+    upgraded.accept_exposure("ed25519", &acceptance).await.unwrap_err();
+
+    lose_an_hsm(&mut cluster).await;
+    assert_eq!(names(&upgraded.cluster().await.unwrap().exposed_keys), PINNED);
+    let rejected = upgraded.accept_exposure("ed25519", &acceptance).await.unwrap_err();
+    assert!(rejected.to_string().contains("format 5"), "{rejected}");
+    upgraded.stage_version("ed25519").await.unwrap_err();
+    until_status(&cluster, "both programs have the same state", LIMIT, |status| {
+        let digests: Vec<_> =
+            status.nodes.iter().filter_map(|it| it.state_digest.as_ref()).collect();
+        status.format == 4 && matches!(digests[..], [new, old] if new == old)
+    })
+    .await;
+
+    upgrade(&mut cluster, 1).await;
+    newest_format(&cluster).await;
+    typed(&cluster, "key accept-exposure ed25519 --reason found", 0);
+    assert_eq!(names(&cluster.status().await.exposed_keys), PINNED[1..]);
+}

@@ -1,0 +1,144 @@
+//! Tests that the KEK cannot be extracted through PKCS#11, even by an attacker with the HSM token
+//! and its PIN.
+//!
+//! A PKCS#11 library reads its environment only once, so each token is inspected in a child process
+//! that runs the ignored test below.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, SoftHsm};
+use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
+use cryptoki::mechanism::Mechanism;
+use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHandle};
+use cryptoki::session::{Session, UserType};
+use cryptoki::types::AuthPin;
+
+use crate::e2e::support::{figure, test_path};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_kek_is_locked_into_every_token() {
+    let plan = Plan { hsm: Hsm::SoftHsm, ..Plan::default() };
+    let cluster = DevCluster::start(&plan).await;
+    for node in &cluster.nodes {
+        let hsm = node.hsm.as_ref().expect("a software HSM");
+        ask_token(hsm, &test_path(module_path!(), "look_into_a_token"), &[]);
+    }
+    figure("tokens looked into", cluster.nodes.len());
+}
+
+/// Runs the ignored test `test` in a child process with access to this HSM token, and returns its
+/// stdout.
+pub(crate) fn ask_token(hsm: &SoftHsm, test: &str, files: &[(&str, &Path)]) -> String {
+    let asked = Command::new(std::env::current_exe().expect("a test has a path"))
+        .args(["--exact", test, "--ignored", "--nocapture"])
+        .env("SOFTHSM2_CONF", &hsm.softhsm2_conf)
+        .env("TOKEN_MODULE", &hsm.module)
+        .env("TOKEN_LABEL", &hsm.token_label)
+        .env("TOKEN_PIN", fs::read_to_string(&hsm.pin_file).expect("a PIN").trim())
+        .envs(files.iter().copied())
+        .output()
+        .expect("this binary can be started");
+    let said = String::from_utf8_lossy(&asked.stdout).into_owned();
+    let erred = String::from_utf8_lossy(&asked.stderr);
+    let label = &hsm.token_label;
+    assert!(asked.status.success(), "{label}:\n{said}\n{erred}");
+    assert!(said.contains("1 passed"), "{label}: nothing was looked at: {said}");
+    said
+}
+
+/// Logs in to the PKCS#11 token named by the `TOKEN_*` environment variables. The returned library
+/// must outlive the session.
+pub(crate) fn log_in() -> (Pkcs11, Session) {
+    let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("{name} is set"));
+    let library = Pkcs11::new(variable("TOKEN_MODULE")).expect("a PKCS#11 library");
+    library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)).expect("initialised");
+    let label = variable("TOKEN_LABEL");
+    let slots = library.get_slots_with_token().expect("slots");
+    let slot = slots
+        .into_iter()
+        .find(|slot| library.get_token_info(*slot).is_ok_and(|token| token.label().trim() == label))
+        .expect("the token");
+    let session = library.open_rw_session(slot).expect("a session");
+    let pin = AuthPin::new(variable("TOKEN_PIN").into_boxed_str());
+    session.login(UserType::User, Some(&pin)).expect("the PIN is right");
+    (library, session)
+}
+
+#[test]
+#[ignore = "started by the test above as a child process"]
+fn look_into_a_token() {
+    let (_library, session) = log_in();
+    let secret = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::KeyType(KeyType::AES)];
+    let mut keks = session.find_objects(&secret).expect("a search");
+    keks.retain(|object| !is_blank(&session, *object));
+    assert!(!keks.is_empty(), "a token without a KEK");
+    for kek in keks {
+        refuses_everything(&session, kek);
+    }
+    let private = session.find_objects(&[Attribute::Class(ObjectClass::PRIVATE_KEY)]);
+    for key in private.expect("a search") {
+        has(&session, key, &[Attribute::Sensitive(true), Attribute::Extractable(false)]);
+        has(&session, key, &[Attribute::Decrypt(false), Attribute::Derive(false)]);
+        assert!(
+            session
+                .get_attributes(key, &[AttributeType::PrivateExponent])
+                .map_or(true, |it| it.is_empty())
+        );
+    }
+}
+
+/// Whether this is a half-created SoftHSM object with no key material. SoftHSM stores default
+/// attributes before applying the template. They allow encryption, so a failed encrypt shows that
+/// there is no key.
+fn is_blank(session: &Session, object: ObjectHandle) -> bool {
+    let defaults =
+        [Attribute::Id(Vec::new()), Attribute::Label(Vec::new()), Attribute::Encrypt(true)];
+    let kinds = defaults.each_ref().map(Attribute::attribute_type);
+    session.get_attributes(object, &kinds).is_ok_and(|found| found == defaults)
+        && session.encrypt(&Mechanism::AesEcb, object, &[0; 16]).is_err()
+}
+
+fn refuses_everything(session: &Session, kek: ObjectHandle) {
+    has(session, kek, &[Attribute::Sensitive(true), Attribute::Extractable(false)]);
+    has(
+        session,
+        kek,
+        &[Attribute::Wrap(false), Attribute::Unwrap(false), Attribute::Derive(false)],
+    );
+    let value = session.get_attributes(kek, &[AttributeType::Value]);
+    assert!(value.map_or(true, |shown| shown.is_empty()), "the value can be read");
+    for loosened in [Attribute::Sensitive(false), Attribute::Extractable(true)] {
+        let outcome = session.update_attributes(kek, std::slice::from_ref(&loosened));
+        assert!(outcome.is_err(), "{loosened:?} was accepted");
+    }
+    assert!(session.encrypt(&Mechanism::AesEcb, kek, &[0; 16]).is_err(), "ECB works");
+    assert!(session.decrypt(&Mechanism::AesEcb, kek, &[0; 16]).is_err(), "ECB works backwards");
+
+    // Generate a session key, to try wrapping the KEK with it and it with the KEK.
+    let ours = session
+        .generate_key(
+            &Mechanism::AesKeyGen,
+            &[
+                Attribute::Token(false),
+                Attribute::ValueLen(32.into()),
+                Attribute::Extractable(true),
+                Attribute::Wrap(true),
+            ],
+        )
+        .expect("a session key");
+    assert!(session.wrap_key(&Mechanism::AesKeyWrap, ours, kek).is_err(), "the KEK can be wrapped");
+    assert!(session.wrap_key(&Mechanism::AesKeyWrap, kek, ours).is_err(), "the KEK wraps");
+    let template = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::KeyType(KeyType::AES)];
+    let unwrapped = session.unwrap_key(&Mechanism::AesKeyWrap, kek, &[0; 40], &template);
+    assert!(unwrapped.is_err(), "the KEK unwraps");
+}
+
+fn has(session: &Session, object: ObjectHandle, expected: &[Attribute]) {
+    for attribute in expected {
+        let kind = attribute.attribute_type();
+        let found = session.get_attributes(object, &[kind]).expect("the attribute can be read");
+        assert_eq!(found, std::slice::from_ref(attribute));
+    }
+}

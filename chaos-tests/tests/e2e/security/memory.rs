@@ -1,0 +1,138 @@
+//! Tests that unwrapped keys exist only in the leader's locked memory, and are erased once they may
+//! no longer be used.
+//!
+//! The test obtains the plaintext keys by unwrapping them with a copy of an HSM token, then
+//! searches all memory of the node processes.
+
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
+use chaos_tests::memory::{AtItsEnd, Hit, search};
+use tokio::time::{Instant, sleep};
+use wire::{Algorithm, CreateKey, KeyState, ScheduleDestruction};
+
+use crate::e2e::security::secrets::{learn, use_key};
+use crate::e2e::support::{figure, size};
+
+/// How long a node may take to erase a key from memory.
+const SOON: Duration = Duration::from_secs(5);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keys_leave_the_memory() {
+    let count = size("CHAOS_KEYS", 12);
+    let plan = Plan { hsm: Hsm::SoftHsm, ..Plan::default() };
+    let mut cluster = DevCluster::bootstrap(&plan).await;
+    let client = cluster.client();
+    let algorithms = [Algorithm::Aes256Gcm, Algorithm::ChaCha20Poly1305];
+    let mut made = Vec::new();
+    for number in 0..count {
+        let algorithm = Some(algorithms[number % 2]);
+        let create = CreateKey { name: format!("key-{number}"), algorithm, ..CreateKey::default() };
+        made.push(client.create_key(&create).await.expect("created"));
+    }
+    let leader = cluster.leader().await;
+    use_all(&cluster, leader, &made).await;
+    let keys: Vec<Vec<u8>> = {
+        let learned = learn(&cluster, &cluster.status().await.lineage_id, &made);
+        made.iter().map(|key| key_of(&learned, &key.name)).collect()
+    };
+
+    // Positive control: the search must find every key in the leader's locked memory.
+    let hits = look(&cluster, leader, &keys);
+    for (number, key) in made.iter().enumerate() {
+        let of_key: Vec<_> = hits.iter().filter(|hit| hit.wanted == number).collect();
+        assert!(of_key.iter().any(|hit| hit.guarded), "{} is not in the vault", key.name);
+    }
+    let stray = hits.iter().filter(|hit| !hit.guarded).count();
+    figure("keys found in the leader's memory, all of them in the vault", keys.len());
+    figure("copies found outside the vault", stray);
+    assert_eq!(stray, 0, "{hits:?}");
+    for other in (0..3).filter(|node| *node != leader) {
+        assert!(look(&cluster, other, &keys).is_empty(), "a follower has keys in its memory");
+    }
+
+    let (disabled, version, destroyed) = (&made[0], &made[1], &made[2]);
+    client.disable_key(&disabled.name).await.expect("disabled");
+    client.disable_version(&version.name, 1).await.expect("disabled");
+    let soon = ScheduleDestruction::default();
+    client.schedule_destruction(&destroyed.name, &soon).await.expect("scheduled");
+    gone(&cluster, leader, &keys[..3], "after they were forbidden").await;
+    assert_eq!(look(&cluster, leader, &keys[3..]).len(), count - 3, "the others stay");
+
+    // Cancel `disable` requests after increasing delays. A committed disable must erase the key
+    // even if its client has gone.
+    let patient = cluster.direct(leader);
+    for key in &made[3..] {
+        let mut patience = Duration::ZERO;
+        while patient.key(&key.name).await.expect("it is shown").state == KeyState::Enabled {
+            patience += Duration::from_micros(100);
+            let began = Instant::now();
+            // Busy-wait, because Tokio's timers have only millisecond resolution.
+            let hung_up = async {
+                while began.elapsed() < patience {
+                    tokio::task::yield_now().await;
+                }
+            };
+            tokio::select! {
+                _ = patient.disable_key(&key.name) => {}
+                () = hung_up => {}
+            }
+        }
+    }
+    gone(&cluster, leader, &keys, "after their callers hung up").await;
+    for key in &made[3..] {
+        client.enable_key(&key.name).await.expect("enabled");
+    }
+    use_all(&cluster, leader, &made[3..]).await;
+
+    let next = (leader + 1) % 3;
+    cluster.lead(next).await;
+    gone(&cluster, leader, &keys, "after its step-down").await;
+
+    let left = &made[3..];
+    use_all(&cluster, next, left).await;
+    assert_eq!(look(&cluster, next, &keys).len(), left.len());
+    let folder = tempfile::tempdir().expect("a folder");
+    let process_id = cluster.nodes[next].process_id;
+    let mut end = AtItsEnd::watch(process_id, folder.path());
+    cluster.terminate(next);
+    tokio::task::block_in_place(|| end.wait());
+    let planted = cluster.nodes[next].config.to_string_lossy().into_owned().into_bytes();
+    let mut wanted = keys.clone();
+    wanted.push(planted);
+    let hits = search(process_id, &wanted).expect("it reads");
+    end.release();
+    let (canaries, found): (Vec<_>, Vec<_>) = hits.iter().partition(|hit| hit.wanted == count);
+    assert!(!canaries.is_empty(), "the search missed the canary");
+    assert!(found.is_empty(), "keys are left at the end of the process: {found:?}");
+    figure("keys found after disable, after step-down and at the end of the process", found.len());
+    cluster.restart(next).await;
+}
+
+async fn use_all(cluster: &DevCluster, node: usize, keys: &[wire::Key]) {
+    for key in keys {
+        use_key(&cluster.direct(node), &key.name, b"what a caller says").await;
+    }
+}
+
+fn key_of(learned: &[(String, Vec<u8>)], name: &str) -> Vec<u8> {
+    let what = format!("{name} version 1");
+    let found = learned.iter().find(|(known, _)| *known == what);
+    found.expect("every key was learned").1.clone()
+}
+
+fn look(cluster: &DevCluster, node: usize, keys: &[Vec<u8>]) -> Vec<Hit> {
+    search(cluster.nodes[node].process_id, keys).expect("its memory can be read")
+}
+
+async fn gone(cluster: &DevCluster, node: usize, keys: &[Vec<u8>], when: &str) {
+    let give_up = Instant::now() + SOON;
+    loop {
+        let found = look(cluster, node, keys);
+        if found.is_empty() {
+            return;
+        }
+        assert!(Instant::now() < give_up, "keys are left {when}: {found:?}");
+        sleep(Duration::from_millis(50)).await;
+    }
+}

@@ -1,0 +1,191 @@
+//! Tests that unauthenticated clients cannot exhaust a node's sockets, request capacity or memory.
+
+use std::fs;
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::joining_node::said;
+use chaos_tests::random::Random;
+use chaos_tests::workload::Load;
+use client::Client;
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep};
+use wire::{Bytes64, CreateKey, Encrypt};
+
+use crate::e2e::operations::join::{admit, await_whole};
+use crate::e2e::support::flood::{Flood, Manner};
+use crate::e2e::support::{clients, figure, judge, lost, metrics, size, until};
+
+const LIMIT: Duration = Duration::from_mins(1);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn idle_connections_stop_nothing() {
+    let seed = Random::seed();
+    let mut cluster = DevCluster::start(&Plan::default()).await;
+    for node in 0..3 {
+        cluster.nodes[node].open_files = Some((256, 256));
+        cluster.terminate(node);
+        cluster.restart(node).await;
+    }
+    // With 256 file descriptors, the API, peer and admin listeners allow 80, 10 and 6 connections.
+    // The API flood alone exceeds the descriptor limit.
+    let mut floods = Vec::new();
+    for node in &cluster.nodes {
+        let all = [
+            (320, &node.address),
+            (size("CHAOS_IDLE", 50), &node.peer_address),
+            (20, &node.admin_address),
+        ];
+        let mut flood =
+            Flood::start(&cluster.ca, &all.map(|(count, at)| (count, &**at, Manner::Idle)));
+        flood.all_there().await;
+        floods.push(flood);
+    }
+    let mut load = Load::changes(&cluster, clients(4), seed);
+    let rounds = size("CHAOS_ROUNDS", 1);
+    for _ in 0..rounds {
+        let due = load.ledger.size().1 + 20;
+        until("keys are made and used", LIMIT, || load.ledger.size().1 >= due).await;
+        cluster.client().snapshot().await.expect("a snapshot is made");
+        let leader = cluster.leader().await;
+        cluster.kill(leader);
+        cluster.restart(leader).await;
+    }
+    load.stop().await;
+    let newcomer = cluster.newcomer("n4").await;
+    let id = admit(&cluster, &newcomer).await;
+    newcomer.becomes(&mut cluster, id);
+    await_whole(&cluster).await;
+    let page = metrics(&cluster, 0).await.expect("the metrics are served");
+    assert!(page.contains("strongroom_warnings{setting=\"nofile\"} 1"), "{page}");
+    assert!(said(&cluster.operator(&["status"]).await).contains("may open 256 files"));
+    assert_eq!(lost(&cluster, &load, 50).await, 0);
+    floods.into_iter().for_each(Flood::end);
+    figure("snapshots and restarts beside idle connections, before a join", rounds);
+    judge("idle-connections", seed, &load.recorder.history());
+}
+
+/// Needs root, because the server disables core dumps, which makes `/proc/PID/fd` readable only by
+/// root.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn accepted_sockets_leave_the_low_descriptors_free() {
+    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    cluster.nodes[0].open_files = Some((100, 4096));
+    cluster.terminate(0);
+    cluster.restart(0).await;
+    let (node, mut open) = (&cluster.nodes[0], Vec::new());
+    for address in [&node.address, &node.peer_address, &node.admin_address].repeat(10) {
+        open.push(TcpStream::connect(address).await.unwrap());
+    }
+    let high = || {
+        let all = fs::read_dir(format!("/proc/{}/fd", node.process_id)).unwrap().flatten();
+        all.filter(|it| it.file_name().to_string_lossy().parse::<u32>().unwrap() >= 1024).count()
+    };
+    until("accepted sockets lie above those for `select`", LIMIT, || high() >= open.len()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_looks_after_its_descriptors() {
+    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    cluster.nodes[0].open_files = Some((100, 100));
+    cluster.terminate(0);
+    cluster.start_again(0).await;
+    assert!(cluster.await_own_end(0, LIMIT).await.contains("100 files, fewer than 256"));
+
+    cluster.nodes[0].open_files = Some((100, 4096));
+    cluster.restart(0).await;
+    let node = &cluster.nodes[0];
+    let client = cluster.client_with(LIMIT).with_deadline(LIMIT);
+    client.create_key(&CreateKey { name: "a".into(), ..CreateKey::default() }).await.unwrap();
+    let process = Pid::from_raw(node.process_id.try_into().unwrap());
+    let limit = |files| {
+        prlimit(process, Resource::Nofile, Rlimit { current: Some(files), maximum: Some(4096) })
+    };
+    limit(0).unwrap();
+    let (snapshot, ()) = tokio::join!(client.snapshot(), async {
+        let waits = || {
+            fs::read_to_string(cluster.log_since_restart(0))
+                .unwrap()
+                .contains("can not be opened for now")
+        };
+        until("the snapshot waits for a descriptor", LIMIT, waits).await;
+        limit(4096).unwrap();
+    });
+    snapshot.expect("it is made when there are descriptors again");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn streams_of_unknown_callers_take_little() {
+    let connections = size("CHAOS_CONNECTIONS", 100);
+    let time = Duration::from_secs(size("CHAOS_FLOOD_S", 1) as u64);
+    for (name, padding, body_never_comes) in [
+        ("wide heads", 15_000, true),
+        ("bodies that never come", 0, true),
+        ("whole requests", 0, false),
+    ] {
+        let cluster =
+            DevCluster::start(&Plan { nodes: size("CHAOS_NODES", 1), ..Plan::default() }).await;
+        let leader = cluster.leader().await;
+        let (node, honest) = (&cluster.nodes[leader], cluster.direct(leader));
+        honest
+            .create_key(&CreateKey { name: "treasure".into(), ..CreateKey::default() })
+            .await
+            .unwrap();
+        let (quiet, before) = watch(&honest, node.process_id, sleep(time)).await;
+        let manner = Manner::Streams { padding, body_never_comes };
+        let mut flood = Flood::start(&cluster.ca, &[(connections, &node.address, manner)]);
+        let flooding = async {
+            flood.all_there().await;
+            sleep(time).await;
+        };
+        let (loaded, most) = watch(&honest, node.process_id, flooding).await;
+        cluster.direct(leader).health().await.expect("a probe without a credential is answered");
+        cluster.direct(leader).key("treasure").await.expect("a new connection is served");
+        flood.end();
+        let (grown, times) = (most.saturating_sub(before) >> 10, loaded.div_duration_f64(quiet));
+        let of = format!("{connections} connections with 250 streams, {name}");
+        figure(&format!("{of}: memory added"), format!("{grown} MiB"));
+        figure(&format!("{of}: honest p99"), format!("{loaded:.2?}, {times:.1} times {quiet:.2?}"));
+        assert!(grown < 256, "{name}");
+        // Check latency only on request, because it is meaningful only for a release build on an
+        // idle machine.
+        if let Ok(bar) = std::env::var("CHAOS_P99_TIMES") {
+            assert!(times <= bar.parse().unwrap(), "{name}");
+        }
+    }
+}
+
+/// Encrypts in a loop until `end` completes. Returns the p99 latency and the server's peak resident
+/// memory in KiB.
+async fn watch(client: &Client, process: u32, end: impl Future<Output = ()>) -> (Duration, u64) {
+    let (mut took, mut most) = (Vec::new(), 0);
+    let calling = async {
+        loop {
+            let began = Instant::now();
+            client
+                .encrypt(
+                    "treasure",
+                    &Encrypt {
+                        plaintext: b"honest".to_vec().into(),
+                        aad: Bytes64::default(),
+                        ..Encrypt::default()
+                    },
+                )
+                .await
+                .expect("an honest caller is served");
+            took.push(began.elapsed());
+            let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap();
+            let resident =
+                status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
+            most = most.max(resident.unwrap().trim().parse().unwrap());
+            sleep(Duration::from_millis(2)).await;
+        }
+    };
+    tokio::select! {
+        () = end => {}
+        () = calling => {}
+    }
+    took.sort_unstable();
+    (took[took.len() * 99 / 100], most)
+}

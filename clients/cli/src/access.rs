@@ -1,0 +1,14 @@
+//! Commands for authentication and access control.
+
+pub(crate) mod binding;
+pub(crate) mod explain;
+pub(crate) mod issuer;
+pub(crate) mod jwt;
+pub(crate) mod login;
+pub(crate) mod machine;
+pub(crate) mod namespace;
+pub(crate) mod namespace_scan;
+pub(crate) mod policy;
+pub(crate) mod revocation;
+pub(crate) mod session;
+pub(crate) mod token;

@@ -1,0 +1,99 @@
+//! The `binding` commands, which assign roles to principals and groups.
+
+use clap::{Args, Subcommand};
+use client::Place;
+use wire::{Binding, Bindings, CreateBinding, TokenRole};
+
+use crate::choice::one_of;
+use crate::display::output::{notice, rows};
+use crate::display::page::Table;
+use crate::{Failure, Global, display::tip};
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Give a role to a principal or a group
+    Create {
+        /// `token:ID`, `user:ISSUER/SUBJECT`, `service:ISSUER/SUBJECT`, `machine:NAME` or `group:ISSUER/NAME`
+        subject: String,
+        /// The role; `operator` needs `--cluster`
+        #[arg(long, value_parser = one_of!(TokenRole))]
+        role: TokenRole,
+        #[command(flatten)]
+        scope: Scope,
+    },
+    /// List bindings
+    List {
+        /// Show only the bindings of this principal or group
+        #[arg(long)]
+        subject: Option<String>,
+        /// Show only the bindings of this role
+        #[arg(long, value_parser = one_of!(TokenRole))]
+        role: Option<TokenRole>,
+        #[command(flatten)]
+        scope: Scope,
+    },
+    /// Delete a role binding, with immediate effect on every node
+    Delete {
+        /// The id of the binding
+        id: String,
+        #[command(flatten)]
+        scope: Scope,
+    },
+}
+
+#[derive(Args, Debug)]
+pub struct Scope {
+    /// Use the cluster scope, which covers every namespace; default: the current namespace
+    #[arg(long)]
+    cluster: bool,
+}
+
+impl Scope {
+    pub(crate) fn place(&self) -> Place {
+        if self.cluster { Place::Cluster } else { Place::Namespace }
+    }
+}
+
+pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    let (Command::Create { scope, .. }
+    | Command::List { scope, .. }
+    | Command::Delete { scope, .. }) = &command;
+    let place = scope.place();
+    let done = call(command, global).await;
+    done.map_err(|failure| tip::at(failure, &place, "--namespace and --cluster", global))
+}
+
+async fn call(command: Command, global: &Global) -> Result<(), Failure> {
+    let client = global.client()?;
+    match command {
+        Command::Create { subject, role, scope } => {
+            let body = CreateBinding { subject, role };
+            let made = client.create_binding(&scope.place(), &body).await?;
+            global.show(&made, |made| table(std::slice::from_ref(made)))
+        }
+        Command::List { subject, role, scope } => {
+            let bindings = client.bindings(&scope.place(), subject.as_deref(), role).await?;
+            global.show(&Bindings { bindings, next_page_token: None }, |all| table(&all.bindings))
+        }
+        Command::Delete { id, scope } => {
+            client.delete_binding(&scope.place(), &id).await?;
+            notice(format!("deleted {id}"));
+            Ok(())
+        }
+    }
+}
+
+pub(crate) fn table(bindings: &[Binding]) -> Table {
+    let row = |it: &Binding| {
+        [
+            it.id.clone(),
+            it.subject.clone(),
+            it.role.to_string(),
+            it.scope.clone(),
+            it.created_at.to_string(),
+            it.inherited.to_string(),
+        ]
+    };
+    rows(["ID", "SUBJECT", "ROLE", "SCOPE", "CREATED", "INHERITED"], bindings.iter().map(row))
+        .spare(["CREATED", "INHERITED"])
+}

@@ -1,0 +1,210 @@
+//! The `explain` and `who-can` commands, which show why an action is permitted and who may perform
+//! it.
+
+use std::net::IpAddr;
+
+use clap::Args;
+use wire::{
+    Algorithm, AuthMethod, CallContext, Explanation, Export, Permitted, PermittedSubject, Purpose,
+    Reason, Time, TokenRole,
+};
+
+use crate::choice::one_of;
+use crate::display::output::{facts, list, notice, or_dash, rows};
+use crate::display::page::Page;
+use crate::{Failure, Global, access::policy, input::values};
+
+#[derive(Args, Debug)]
+pub struct Explain {
+    /// The caller to evaluate, such as `user:ISSUER/SUBJECT`; default: you
+    #[arg(long)]
+    principal: Option<String>,
+    /// A group of the principal, as `group:ISSUER/NAME`; repeatable; default: the principal's last
+    /// seen groups
+    #[arg(long = "group", value_name = "GROUP")]
+    groups: Vec<String>,
+    /// Exit with 2 if the call is denied
+    #[arg(long)]
+    check: bool,
+    #[command(flatten)]
+    call: Call,
+}
+
+#[derive(Args, Debug)]
+pub struct WhoCan {
+    /// Also list the principals seen as members of the groups in the last 90 days
+    #[arg(long)]
+    seen: bool,
+    #[command(flatten)]
+    call: Call,
+}
+
+#[derive(Args, Debug)]
+struct Call {
+    /// The action, such as `decrypt` or `create_key`; `policy schema` lists them all
+    action: String,
+    /// The name of the key, for an action on a key
+    #[arg(long, short)]
+    key: Option<String>,
+    #[command(flatten)]
+    context: Context,
+}
+
+#[derive(Args, Debug)]
+#[command(next_help_heading = "Context of the call")]
+struct Context {
+    /// How the caller authenticates
+    #[arg(long, value_parser = one_of!(AuthMethod))]
+    method: Option<AuthMethod>,
+    /// Whether the caller used multi-factor authentication
+    #[arg(long, value_name = "BOOL")]
+    mfa: Option<bool>,
+    /// The address of the caller
+    #[arg(long, value_name = "IP")]
+    source: Option<IpAddr>,
+    /// Whether the caller's address was reported by a trusted proxy
+    #[arg(long, value_name = "BOOL")]
+    forwarded: Option<bool>,
+    /// The time of the call (RFC 3339), or a duration from now; default: now
+    #[arg(long, value_name = "TIME", value_parser = values::ahead)]
+    now: Option<Time>,
+    /// The additional authenticated data
+    #[arg(long, value_name = "TEXT")]
+    aad: Option<String>,
+    /// The version of the key
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<u32>,
+    /// Whether the response is sealed to a recipient
+    #[arg(long, value_name = "BOOL")]
+    sealed: Option<bool>,
+    /// The algorithm of a new key
+    #[arg(long)]
+    algorithm: Option<Algorithm>,
+    /// The purpose of a new key
+    #[arg(long)]
+    purpose: Option<Purpose>,
+    /// How a new key may be exported
+    #[arg(long)]
+    export: Option<Export>,
+    /// The roles that the call grants, comma-separated
+    #[arg(long = "role", value_name = "ROLE", value_delimiter = ',')]
+    roles: Vec<TokenRole>,
+}
+
+impl Context {
+    fn given(self) -> Option<CallContext> {
+        let context = CallContext {
+            method: self.method,
+            mfa: self.mfa,
+            source: self.source.map(|address| address.to_string()),
+            now: self.now,
+            forwarded: self.forwarded,
+            aad: self.aad,
+            version: self.version,
+            sealed: self.sealed,
+            algorithm: self.algorithm,
+            purpose: self.purpose,
+            export: self.export,
+            roles: (!self.roles.is_empty()).then_some(self.roles),
+        };
+        (context != CallContext::default()).then_some(context)
+    }
+}
+
+impl Explain {
+    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+        let Self { principal, groups, check, call: Call { action, key, context } } = self;
+        let groups = (!groups.is_empty()).then_some(groups);
+        let body = wire::Explain { principal, groups, action, key, context: context.given() };
+        let explained = global.client()?.explain(&body).await?;
+        global.show(&explained, explanation)?;
+        remark_on(&body.action);
+        if check && explained.decision != "allow" {
+            return Err(Failure::Unfit("the call is denied".to_owned()));
+        }
+        Ok(())
+    }
+}
+
+impl WhoCan {
+    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+        let Self { seen, call: Call { action, key, context } } = self;
+        let body = wire::WhoCan { action, key, context: context.given(), seen };
+        let permitted = global.client()?.who_can(&body).await?;
+        global.show(&permitted, subjects)?;
+        remark_on(&body.action);
+        if permitted.is_cut {
+            notice(format!(
+                "warning: the list is truncated to {} entries",
+                permitted.subjects.len()
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Prints a note if the CLI command with the same name as `action` needs a different permission.
+fn remark_on(action: &str) {
+    match action {
+        "encrypt" => notice(
+            "`encrypt` is the API action. The command `strongroom encrypt` needs \
+             `make_data_key`: check that action too",
+        ),
+        "reencrypt" => notice(
+            "this result is for `reencrypt_from`. A call also needs `reencrypt_to` on the new \
+             key: check that action too",
+        ),
+        _ => {}
+    }
+}
+
+fn explanation(explained: &Explanation) -> Page {
+    let Explanation { decision, by, missing_context, note, .. } = explained;
+    let missing = (!missing_context.is_empty()).then(|| ("may depend on", list(missing_context)));
+    let told = [("decision", decision.clone())].into_iter().chain(missing);
+    let row = |it: &Reason| {
+        let effect = if it.erred { format!("{} (erred)", it.effect) } else { it.effect.clone() };
+        [it.id.clone(), effect, it.scope.clone(), or_dash(it.role.as_ref())]
+    };
+    let nothing = if note.is_some() { "" } else { "no role and no policy permits it" };
+    let page = facts(told.chain(note.clone().map(|note| ("note", note))))
+        .and(rows(["BY", "EFFECT", "SCOPE", "ROLE"], by.iter().map(row)).when_empty(nothing));
+    by.iter().fold(page, |page, it| page.and(quoted(&it.id, &it.scope, it.text.as_deref())))
+}
+
+fn subjects(permitted: &Permitted) -> Page {
+    let row = |it: &PermittedSubject| {
+        [
+            it.subject.clone(),
+            it.via.clone(),
+            it.by.clone(),
+            it.scope.clone(),
+            or_dash(it.role.as_ref()),
+            it.conditional.to_string(),
+        ]
+    };
+    let header = ["SUBJECT", "VIA", "BY", "SCOPE", "ROLE", "CONDITIONAL"];
+    let table = rows(header, permitted.subjects.iter().map(row)).when_empty("nobody");
+    let texts = permitted.subjects.iter().map(|it| quoted(&it.by, &it.scope, it.text.as_deref()));
+    let texts: std::collections::BTreeSet<_> = texts.collect();
+    texts.into_iter().fold(table.spare(["BY"]).into(), Page::and_detail)
+}
+
+fn quoted(id: &str, scope: &str, text: Option<&str>) -> String {
+    text.map(|text| format!("// {id} of {scope}\n{}", policy::shown(text))).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::typed;
+
+    #[test]
+    fn the_context_has_only_what_was_typed() {
+        assert_eq!(typed::<WhoCan>("decrypt --key a").call.context.given(), None);
+        let context = typed::<WhoCan>("decrypt --mfa false --source ::1").call.context.given();
+        assert_eq!(json!(context), json!({"mfa": false, "source": "::1"}));
+    }
+}

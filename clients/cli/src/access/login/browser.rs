@@ -1,0 +1,114 @@
+//! The OAuth authorization code flow with PKCE and a loopback redirect (RFC 8252).
+
+use std::net::Ipv4Addr;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use client::Web;
+use tokio::net::TcpListener;
+
+use super::callback;
+use super::pkce::{challenge, random};
+use super::provider::{Provider, Refusal};
+use crate::display::output::notice;
+use crate::{Failure, access::jwt};
+
+const PATIENCE: Duration = Duration::from_mins(5);
+
+/// Runs the browser login and returns the ID token. `invite` must direct the user to the given URL.
+pub(super) async fn id_token(
+    provider: &Provider,
+    port: u16,
+    invite: impl FnOnce(&str),
+) -> Result<String, Failure> {
+    let endpoint = provider.endpoints.authorization.as_deref().ok_or_else(|| {
+        Failure::local("the identity provider does not support browser login: try --device")
+    })?;
+    let separator = if Web::check(endpoint)?.query().is_some() { '&' } else { '?' };
+    let unbound =
+        |error| Failure::local(format_args!("cannot listen on 127.0.0.1:{port}: {error}"));
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(unbound)?;
+    let back = format!("http://{}{}", listener.local_addr().map_err(unbound)?, callback::PATH);
+    let (verifier, state, nonce) = (random()?, random()?, random()?);
+    let query = Web::form(&[
+        ("response_type", "code"),
+        ("client_id", &provider.client_id),
+        ("redirect_uri", &back),
+        ("scope", &provider.scope),
+        ("state", &state),
+        ("nonce", &nonce),
+        ("code_challenge", &challenge(&verifier)),
+        ("code_challenge_method", "S256"),
+    ]);
+    invite(&format!("{endpoint}{separator}{query}"));
+
+    let late = |_| Failure::local("the browser login was not completed within 5 minutes");
+    let answer = tokio::time::timeout(PATIENCE, callback::wait(listener, &state)).await;
+    let mut answer = answer.map_err(late)??;
+    // Prevent mix-up attacks (RFC 9207): never redeem a code that another provider issued.
+    if answer.get("iss").is_some_and(|issuer| *issuer != provider.endpoints.issuer) {
+        return Err(Failure::local("the browser came back from another identity provider"));
+    }
+    if let Some(error) = answer.remove("error") {
+        return Err(Refusal { error, error_description: answer.remove("error_description") }.into());
+    }
+    let code = answer
+        .get("code")
+        .ok_or_else(|| Failure::local("the browser's redirect contains no authorization code"))?;
+    let grant = [
+        ("grant_type", "authorization_code"),
+        ("code", code),
+        ("redirect_uri", &back),
+        ("code_verifier", &verifier),
+    ];
+    let token = provider.redeem(&grant).await??;
+    if jwt::claims(&token).is_none_or(|claims| claims.get("nonce") != Some(&nonce.into())) {
+        return Err(Failure::local(
+            "the ID token does not belong to this login: it has another nonce",
+        ));
+    }
+    Ok(token)
+}
+
+/// Prints the URL, and opens it if a browser can be found.
+pub(super) fn invite(url: &str) {
+    notice(format!("Log in with a browser on this machine, or use --device:\n\n  {url}"));
+    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
+    let browsers = match std::env::var("BROWSER") {
+        Ok(browsers) => browsers,
+        // Without a display `xdg-open` starts a browser that needs the terminal.
+        Err(_) if is_set("DISPLAY") || is_set("WAYLAND_DISPLAY") => "xdg-open".to_owned(),
+        Err(_) => return,
+    };
+    for words in commands(&browsers, url) {
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        // Do not wait for the browser, which may outlive this process.
+        if command.env_remove("STRONGROOM_TOKEN").spawn().is_ok() {
+            return;
+        }
+    }
+}
+
+/// Parses `BROWSER`, a colon-separated list of commands in which `%s` is replaced by the URL. No
+/// shell is involved.
+fn commands(browsers: &str, url: &str) -> Vec<Vec<String>> {
+    let command = |browser: &str| {
+        let words = browser.split_whitespace().map(|word| word.replace("%s", url));
+        words.chain((!browser.contains("%s")).then(|| url.to_owned())).collect()
+    };
+    browsers.split(':').filter(|browser| !browser.trim().is_empty()).map(command).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_url_is_one_argument_of_each_browser() {
+        let found = commands("firefox -P work::open --url=%s", "https://id/?a=b&c");
+        assert_eq!(found[0], ["firefox", "-P", "work", "https://id/?a=b&c"]);
+        assert_eq!(found[1..], [["open", "--url=https://id/?a=b&c"]]);
+        assert_eq!(commands(" ", "https://id"), Vec::<Vec<String>>::new());
+    }
+}

@@ -1,0 +1,90 @@
+//! Reads a policy's source text, and shows the cluster's errors at their line and column.
+
+use std::fmt::Write;
+use std::path::Path;
+
+use client::Error;
+use model_types::limits::POLICY_TEXT_MAX;
+use unicode_width::UnicodeWidthStr;
+use wire::{Policy, PolicyError};
+
+use crate::display::output::notice;
+use crate::display::target::STANDARD;
+use crate::{Failure, display::printable, input::source};
+
+pub(super) struct Draft {
+    name: String,
+    pub(super) text: String,
+}
+
+impl Draft {
+    pub(super) fn read(file: &Path) -> Result<Self, Failure> {
+        let text = files::read_text(source::named(file)).map_err(Failure::unread)?.to_string();
+        let name =
+            if file.as_os_str() == STANDARD { "stdin".into() } else { file.display().to_string() };
+        if text.len() > POLICY_TEXT_MAX {
+            return Err(Failure::local(format_args!(
+                "{name} has {} bytes, but a policy must have at most {POLICY_TEXT_MAX}: split it \
+                 into several policies",
+                text.len()
+            )));
+        }
+        Ok(Self { name, text })
+    }
+
+    pub(super) fn stored(policy: &Policy) -> Self {
+        Self { name: policy.id.clone(), text: policy.text.clone() }
+    }
+
+    pub(super) fn warn(&self, warnings: &[PolicyError]) {
+        for warning in warnings {
+            let mut located = String::new();
+            self.point(warning, &mut located);
+            notice(format!("warning: {}", located.trim_start()));
+        }
+    }
+
+    /// Adds source excerpts to an error that refers to positions in the policy.
+    pub(super) fn locate(&self, mut error: Error) -> Error {
+        if let Error::Problem(problem) = &mut error
+            && !problem.errors.is_empty()
+        {
+            let mut detail = problem.title.clone();
+            for one in &problem.errors {
+                self.point(one, &mut detail);
+            }
+            problem.detail = Some(detail);
+        }
+        error
+    }
+
+    fn point(&self, PolicyError { offset, message }: &PolicyError, out: &mut String) {
+        let (before, after) = self.text.split_at(self.text.floor_char_boundary(*offset as usize));
+        let line = before.matches('\n').count() + 1;
+        let left = before.rsplit('\n').next().unwrap_or_default();
+        let column = left.chars().count() + 1;
+        let shown = |text: &str| printable::line(&text.replace('\t', "    ")).into_owned();
+        let (left, right) = (shown(left), shown(after.lines().next().unwrap_or_default()));
+        let (name, message, gap) = (&self.name, printable::line(message), " ".repeat(left.width()));
+        let _ = write!(out, "\n{name}:{line}:{column}: {message}\n  {left}{right}\n  {gap}^");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_caret_stands_under_the_place_of_an_error() {
+        let draft = Draft { name: "p.cedar".into(), text: "// a\r\n\t\"鍵\" == x;\r\n".into() };
+        let pointed = |offset| {
+            let mut out = String::new();
+            draft.point(&PolicyError { offset, message: "why".into() }, &mut out);
+            out
+        };
+        assert_eq!(pointed(16), "\np.cedar:2:9: why\n      \"鍵\" == x;\n              ^");
+        assert!(pointed(0).starts_with("\np.cedar:1:1: "));
+        assert!(pointed(9).starts_with("\np.cedar:2:3: "), "within a character");
+        assert!(pointed(u32::MAX).starts_with("\np.cedar:3:1: "), "beyond the end");
+    }
+}

@@ -1,0 +1,178 @@
+//! The `principal revoke` and `credential refuse` commands, which revoke externally issued
+//! credentials.
+
+mod footprint;
+
+use std::path::{Path, PathBuf};
+
+use clap::{Subcommand, ValueHint};
+use crypto::x509::Chain;
+use wire::{RefuseCredential, RevokePrincipal, Span, Time};
+use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Version};
+
+use crate::display::output::notice;
+use crate::{Failure, Global, access::jwt, input::source, input::user_file, input::values};
+
+/// How long a credential stays blocked after it expires, to cover clock skew and sessions that
+/// outlive it.
+const MARGIN: Span = Span::from_days(1);
+
+#[derive(Debug, Subcommand)]
+pub enum Principal {
+    /// Revoke a principal's existing credentials and sessions; its roles, and the tokens and
+    /// machines that it created, remain
+    Revoke {
+        /// The principal: `user:ISSUER/SUBJECT`, `service:ISSUER/SUBJECT` or `machine:ID`
+        principal: String,
+        /// Revoke credentials issued before this time (RFC 3339, or a duration from now); default:
+        /// now
+        #[arg(long, value_name = "TIME", value_parser = values::ahead)]
+        not_before: Option<Time>,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub enum Credential {
+    /// Block one JWT or client certificate, and end the sessions created from it
+    ///
+    /// Blocking an intermediate CA blocks every chain that includes it. Clients do not send root
+    /// certificates, so remove a root from its issuer instead.
+    Refuse {
+        /// A file with the JWT, or with the certificate in PEM; `-` for stdin
+        #[arg(value_hint = ValueHint::FilePath, required_unless_present = "sha256")]
+        file: Option<PathBuf>,
+        /// The SHA-256 of the JWT's text, or of the certificate in DER
+        #[arg(long, value_name = "HEX", value_parser = digest, conflicts_with = "file", requires = "until")]
+        sha256: Option<String>,
+        /// Block the credential until this time (RFC 3339), or for this long; default: until a day
+        /// after it expires
+        #[arg(long, value_name = "TIME", value_parser = values::ahead)]
+        until: Option<Time>,
+    },
+}
+
+impl Principal {
+    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+        let Self::Revoke { principal, not_before } = self;
+        let body = RevokePrincipal { principal, not_before };
+        let client = global.client()?;
+        client.revoke_principal(&body).await?;
+        notice(format!(
+            "revoked {}; a credential that is issued later is valid, unless you also remove its \
+             bindings and policies",
+            body.principal
+        ));
+        if let Some(id) = body.principal.strip_prefix("token:") {
+            notice(format!(
+                "tip: `token list` still shows it; `strongroom token revoke {id}` removes it"
+            ));
+        }
+        footprint::tell(&client, &body.principal).await;
+        Ok(())
+    }
+}
+
+impl Credential {
+    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+        let Self::Refuse { file, sha256, until } = self;
+        let (sha256, end, is_authority) = match (file, sha256) {
+            (Some(file), _) => read(&file)?,
+            (None, sha256) => (sha256.unwrap_or_default(), None, false),
+        };
+        let later =
+            |end: Time| Time(end.max(Time::now()).0.saturating_add(MARGIN.0)).min(Time::MAX);
+        let until = until.or(end.map(later));
+        let until = until
+            .ok_or_else(|| Failure::local("the credential has no expiry time: use --until"))?;
+        let body = RefuseCredential { sha256, until };
+        global.client()?.refuse_credential(&body).await?;
+        notice(format!("refused {} until {until}", body.sha256));
+        if is_authority {
+            notice(
+                "warning: this is a CA. Chains that contain it are blocked, except for issuers \
+                 that trust it as a root: run `issuer put` without it for those",
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Reads a credential file, and returns its digest, its expiry, and whether it is a CA certificate.
+fn read(file: &Path) -> Result<(String, Option<Time>, bool), Failure> {
+    let bytes = user_file::read(file)?;
+    let text = files::text(bytes.clone()).unwrap_or_default();
+    let (digest, end_s, is_authority) = match jwt::claims(text.trim()) {
+        Some(claims) => {
+            let end_s = claims.get("exp").and_then(serde_json::Value::as_u64);
+            (crypto::sha256(text.trim().as_bytes()), end_s, false)
+        }
+        None => {
+            let unfit = |why| source::unread(file, format_args!("it has no JWT, and {why}"));
+            let all = files::pem::certificates(&bytes).map_err(unfit)?;
+            let first = all.split_inclusive("-----END CERTIFICATE-----").next().unwrap_or_default();
+            let leaf = Chain::parse_pem(first).map_err(|why| source::unread(file, why))?;
+            let (_, parsed) =
+                X509Certificate::from_der(&leaf.der).map_err(|why| source::unread(file, why))?;
+            if is_root(&parsed) {
+                return Err(Failure::local(
+                    "this is a root CA, which clients do not send, so nothing is refused: remove \
+                     it from its issuer (`issuer put --roots-file`), or delete the issuer",
+                ));
+            }
+            (crypto::sha256(&leaf.der), Some(leaf.not_after), parsed.is_ca())
+        }
+    };
+    Ok((hex::encode(digest), end_s.map(|seconds| Time(seconds.saturating_mul(1000))), is_authority))
+}
+
+/// Returns whether this is a self-signed CA. Key ids are compared too, because a CA signed by its
+/// own previous key has equal names but is an intermediate.
+fn is_root(certificate: &X509Certificate<'_>) -> bool {
+    let (mut own, mut signer) = (None, None);
+    for extension in certificate.extensions() {
+        if let ParsedExtension::SubjectKeyIdentifier(id) = extension.parsed_extension() {
+            own = Some(id);
+        } else if let ParsedExtension::AuthorityKeyIdentifier(of) = extension.parsed_extension() {
+            signer = of.key_identifier.as_ref();
+        }
+    }
+    // X.509 version 1 certificates have no extension that marks a CA.
+    (certificate.is_ca() || certificate.version() == X509Version::V1)
+        && certificate.subject().as_raw() == certificate.issuer().as_raw()
+        && own.zip(signer).is_none_or(|(own, signer)| own == signer)
+}
+
+/// Parses a hex SHA-256 digest, optionally with colons as OpenSSL prints it.
+fn digest(text: &str) -> Result<String, &'static str> {
+    let bytes = hex::decode(text.replace(':', "")).ok().filter(|bytes| bytes.len() == 32);
+    bytes.map(hex::encode).ok_or("it must have 64 hexadecimal digits")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(text: &str) -> Result<(String, Option<Time>, bool), Failure> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        read(file.path())
+    }
+
+    #[test]
+    fn the_digest_is_of_what_a_caller_shows() {
+        let sha256 = |bytes: &[u8]| hex::encode(crypto::sha256(bytes));
+        let token = jwt::unsigned(&serde_json::json!({"exp": 7}));
+        let found = of(&format!("\u{feff}{token}\r\n")).unwrap();
+        assert_eq!(found, (sha256(token.as_bytes()), Some(Time(7000)), false));
+
+        let made = |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
+        let (leaf, ca) = (made("leaf"), made("ca"));
+        let bundle = leaf.signing_key.serialize_pem() + &leaf.cert.pem() + &ca.cert.pem();
+        assert_eq!(of(&bundle).unwrap().0, sha256(leaf.cert.der()));
+
+        let refused = of("sr.1.hidden").unwrap_err().to_string();
+        assert!(refused.contains("no JWT") && !refused.contains("hidden"), "{refused}");
+        assert_eq!(digest(&["AB"; 32].join(":")), Ok("ab".repeat(32)));
+        assert!(digest("ab").is_err());
+    }
+}

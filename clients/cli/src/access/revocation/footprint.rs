@@ -1,0 +1,166 @@
+//! After a principal is revoked, lists the tokens and machines that it created, and warns if its
+//! name seems to be unknown.
+
+use std::collections::BTreeSet;
+
+use client::{Client, Error, Place};
+use wire::{AuditEntries, Time, Token};
+
+use crate::access::namespace_scan;
+use crate::display::output::notice;
+
+const LISTED_MAX: usize = 20;
+
+#[derive(Debug, Default)]
+struct Traces {
+    /// Suggested commands that revoke the tokens and machines created by the principal.
+    commands: Vec<String>,
+    is_known: bool,
+    /// Whether the search covered all tokens and bindings in the namespaces that the caller can
+    /// list.
+    is_whole: bool,
+    /// The ids of machines that the principal created or made secrets for. `None` if the audit log,
+    /// the only source, cannot be read.
+    machines: Option<BTreeSet<String>>,
+}
+
+pub(super) async fn tell(client: &Client, principal: &str) {
+    // Audit records and token owners refer to a machine by id, so resolve its name.
+    let machine = match principal.strip_prefix("machine:") {
+        Some(name) => client.with_deadline(namespace_scan::PATIENCE).machine(name).await.ok(),
+        None => None,
+    };
+    let principal = machine.as_ref().map_or(principal, |it| &it.principal);
+    for remark in Traces::of(client, principal).await.remarks(principal) {
+        notice(remark);
+    }
+}
+
+impl Traces {
+    async fn of(client: &Client, principal: &str) -> Self {
+        // A token or machine is known to exist, because the cluster would have rejected the
+        // revocation otherwise.
+        let is_known = principal.starts_with("token:") || principal.starts_with("machine:");
+        let mut traces = Self { is_known, is_whole: true, ..Self::default() };
+        let cluster = async {
+            let client = client.without_namespace();
+            let bindings = client.bindings(&Place::Cluster, Some(principal), None).await;
+            traces.is_known |= bindings.is_ok_and(|all| !all.is_empty());
+            traces.machines = traces.read_log(&client, principal).await.ok();
+        };
+        drop(tokio::time::timeout(namespace_scan::PATIENCE, cluster).await);
+        let is_through = namespace_scan::each(client, async |client, namespace| {
+            let looked = traces.look(client, namespace, principal).await;
+            traces.is_whole &= looked.is_ok();
+        })
+        .await;
+        traces.is_whole &= is_through;
+        traces
+    }
+
+    async fn read_log(
+        &mut self,
+        client: &Client,
+        principal: &str,
+    ) -> Result<BTreeSet<String>, Error> {
+        let search = async |action: Option<&str>, size: u32| -> Result<AuditEntries, Error> {
+            let query = [
+                ("principal", Some(principal.to_owned())),
+                ("action", action.map(str::to_owned)),
+                ("page_size", Some(size.to_string())),
+            ];
+            client.audit_entries(&query).await
+        };
+        let any = search(None, 1).await?;
+        self.is_known |= !any.entries.is_empty() || any.next_page_token.is_some();
+        let mut machines = BTreeSet::new();
+        for action in ["create_machine", "create_machine_secret"] {
+            let found = search(Some(action), wire::PAGE_SIZE_MAX).await?;
+            self.is_whole &= found.next_page_token.is_none();
+            machines.extend(
+                found.entries.into_iter().filter_map(|mut it| it.details.remove("machine")),
+            );
+        }
+        Ok(machines)
+    }
+
+    async fn look(
+        &mut self,
+        client: &Client,
+        namespace: &str,
+        principal: &str,
+    ) -> Result<(), Error> {
+        let is_it = |name: &Option<String>| name.as_deref() == Some(principal);
+        for token in client.all_tokens().await?.iter().filter(|token| is_it(&token.owner)) {
+            self.is_known = true;
+            if stays(token) {
+                // Omit the token's name: the revoked principal chose it, and this line will be
+                // pasted into a shell.
+                self.commands.push(format!("token revoke {} --namespace {namespace}", token.id));
+            }
+        }
+        if let Some(made) = self.machines.as_ref().filter(|made| !made.is_empty()) {
+            let all = client.machines().await?;
+            let names = all.iter().filter(|it| made.contains(&it.id)).map(|it| &it.name);
+            self.commands
+                .extend(names.map(|name| format!("machine revoke {name} --namespace {namespace}")));
+        }
+        self.is_known = self.is_known
+            || !client.bindings(&Place::Namespace, Some(principal), None).await?.is_empty()
+            || client.sessions().await?.iter().any(|session| is_it(&session.principal));
+        Ok(())
+    }
+
+    fn remarks(&self, principal: &str) -> Vec<String> {
+        let mut remarks = Vec::new();
+        if !self.is_known && self.is_whole {
+            let record = if self.machines.is_some() { ", audit record" } else { "" };
+            remarks.push(format!(
+                "warning: you can see no binding{record} or session of {principal}: check the name, also for upper and lower case"
+            ));
+        }
+        let lines = self.commands.iter().take(LISTED_MAX);
+        let lines = lines.fold(String::new(), |lines, it| lines + "\n  strongroom " + it);
+        remarks.push(match self.commands.len() {
+            0 => "tokens and machines that it made stay valid; none was found".to_owned(),
+            1..=LISTED_MAX => format!(
+                "warning: tokens and machines that it made stay valid. To revoke them:{lines}"
+            ),
+            all => format!(
+                "warning: {all} tokens and machines that it made stay valid. Revoke these, then run this again:{lines}"
+            ),
+        });
+        if !self.is_whole {
+            remarks.push(
+                "warning: not every namespace was searched: see OWNER in `token list -o wide --namespace NAME`"
+                    .to_owned(),
+            );
+        }
+        if self.machines.is_none() {
+            remarks.push(format!(
+                "machines were not searched: an auditor finds them with `audit search --action create_machine_secret --principal {principal}`"
+            ));
+        }
+        remarks
+    }
+}
+
+/// Returns whether a token stays valid after its creator is revoked. Child tokens do not: they end
+/// with their parent.
+fn stays(token: &Token) -> bool {
+    token.parent.is_none() && token.expires_at.is_none_or(|end| end > Time::now())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_list_is_cut_and_a_partial_look_blames_no_name() {
+        let commands = (0..25).map(|n| format!("token revoke {n}")).collect();
+        let told = Traces { commands, ..Traces::default() }.remarks("user:a/b").join("\n");
+        assert_eq!(told.matches("strongroom token revoke").count(), LISTED_MAX);
+        assert!(told.contains("25 tokens") && told.contains("not every namespace"), "{told}");
+        assert!(!told.contains("check the name"), "{told}");
+    }
+}

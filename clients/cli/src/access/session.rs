@@ -1,0 +1,233 @@
+//! Stores the sessions that `login` saves for later commands: one per cluster, in a single file.
+//!
+//! A session token is sent only to the addresses that were given at login.
+
+use std::ffi::OsString;
+use std::fs::{self, DirBuilder, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+use wire::Time;
+use zeroize::{Zeroize, Zeroizing};
+
+use crate::Failure;
+use crate::display::notice::notice;
+use crate::display::target::Target;
+
+/// The file mode bits for group and others.
+const OTHERS: u32 = 0o077;
+
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Kept {
+    /// The cluster addresses given at login, as normalized by the client.
+    pub(crate) addresses: Vec<String>,
+    pub(crate) token: String,
+    pub(crate) principal: String,
+    pub(crate) expires_at: Time,
+}
+
+impl Kept {
+    fn serves(&self, addresses: &[String]) -> bool {
+        addresses.iter().all(|address| self.addresses.contains(address))
+    }
+
+    /// Explains why the cluster probably rejected this session.
+    pub(crate) fn refusal(&self, now: Time) -> String {
+        let Self { principal, expires_at, .. } = self;
+        let why = if *expires_at <= now {
+            format!("expired at {expires_at}")
+        } else {
+            "was ended, or is not valid here".to_owned()
+        };
+        format!("unauthenticated: the session of {principal} {why}: run `strongroom login` again")
+    }
+}
+
+impl Drop for Kept {
+    fn drop(&mut self) {
+        self.token.zeroize();
+    }
+}
+
+pub(crate) struct Sessions {
+    folder: PathBuf,
+}
+
+impl Sessions {
+    /// Locates the user's session directory. Returns `None` if neither `HOME` nor an XDG directory
+    /// is set.
+    pub(crate) fn of_the_user() -> Option<Self> {
+        Self::by(|name| std::env::var_os(name))
+    }
+
+    fn by(variable: impl Fn(&str) -> Option<OsString>) -> Option<Self> {
+        let path = |name| variable(name).map(PathBuf::from).filter(|path| path.is_absolute());
+        let base = path("XDG_RUNTIME_DIR")
+            .or_else(|| path("XDG_STATE_HOME"))
+            .or_else(|| Some(path("HOME")?.join(".local/state")))?;
+        Some(Self { folder: base.join("strongroom") })
+    }
+
+    pub(crate) fn file(&self) -> PathBuf {
+        self.folder.join("session.json")
+    }
+
+    /// Finds the session for `addresses`. A corrupt or non-private file only causes a warning,
+    /// because many commands need no session.
+    pub(crate) fn find(&self, addresses: &[String]) -> Option<Kept> {
+        let all = self.read().inspect_err(|why| notice(format!("warning: {why}"))).ok()?;
+        all.into_iter().find(|kept| kept.serves(addresses))
+    }
+
+    /// Creates the session directory. `login` does this first, so that it does not use up a secret
+    /// on a session that it cannot save.
+    pub(crate) fn prepare(&self) -> Result<(), Failure> {
+        let folder = &self.folder;
+        let made = || {
+            DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+            let about = fs::symlink_metadata(folder)?;
+            if !about.is_dir() || !is_own(&about) {
+                return Err(io::Error::other("it is a link, or belongs to another user"));
+            }
+            fs::set_permissions(folder, Permissions::from_mode(0o700))
+        };
+        made().map_err(|why| Failure::at(folder, format_args!("cannot keep a session: {why}")))
+    }
+
+    /// Saves a session, replacing any that share an address with it.
+    pub(crate) fn keep(&self, new: Kept) -> Result<(), Failure> {
+        let mut all = self.read().unwrap_or_default();
+        all.retain(|old| !old.addresses.iter().any(|address| new.addresses.contains(address)));
+        all.push(new);
+        self.write(&all)
+    }
+
+    pub(crate) fn forget(&self, addresses: &[String]) -> Result<(), Failure> {
+        let mut all = self.read()?;
+        all.retain(|kept| !kept.serves(addresses));
+        self.write(&all)
+    }
+
+    fn read(&self) -> Result<Vec<Kept>, Failure> {
+        let file = self.file();
+        // Treat an inaccessible file as absent: under `sudo -u`, the environment may point to
+        // another user's directory.
+        let Ok(about) = fs::symlink_metadata(&file) else { return Ok(Vec::new()) };
+        if !about.is_file() || !is_own(&about) || about.mode() & OTHERS != 0 {
+            return Err(ignored(&file, "it is not a regular file that only you can access"));
+        }
+        let bytes = files::read(&file).map_err(Failure::unread)?;
+        // Discard serde's error, which could quote a token.
+        serde_json::from_slice(&bytes).map_err(|_| ignored(&file, "it is damaged"))
+    }
+
+    fn write(&self, all: &[Kept]) -> Result<(), Failure> {
+        let file = self.file();
+        // Remove a symlink instead of following it to a location that others might read.
+        if all.is_empty() || file.is_symlink() {
+            fs::remove_file(&file).map_err(|error| Failure::at(&file, error))?;
+        }
+        if all.is_empty() {
+            return Ok(());
+        }
+        let bytes = Zeroizing::new(serde_json::to_vec_pretty(all).map_err(Failure::local)?);
+        let mut target = Target::open(&file, 0o600, true)?;
+        target.write_all(&bytes).and_then(|()| target.finish()).map_err(Failure::local)
+    }
+}
+
+fn is_own(about: &fs::Metadata) -> bool {
+    about.uid() == rustix::process::geteuid().as_raw()
+}
+
+fn ignored(file: &Path, why: &str) -> Failure {
+    Failure::at(file, format_args!("{why}, so it is not used; `strongroom login` replaces it"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn addresses(names: &str) -> Vec<String> {
+        names.split(' ').map(str::to_owned).collect()
+    }
+
+    fn kept(names: &str, token: &str) -> Kept {
+        let (addresses, token) = (addresses(names), token.to_owned());
+        Kept { addresses, token, principal: "user:id/ann".to_owned(), expires_at: Time(1000) }
+    }
+
+    fn prepared(base: &Path) -> Sessions {
+        let sessions = Sessions::by(|_| Some(base.into())).unwrap();
+        sessions.prepare().unwrap();
+        sessions
+    }
+
+    #[test]
+    fn a_session_goes_only_to_the_addresses_of_its_login() {
+        let base = tempfile::tempdir().unwrap();
+        let sessions = prepared(base.path());
+        let found = |names| sessions.find(&addresses(names)).map(|kept| kept.token.clone());
+        sessions.keep(kept("a b", "one")).unwrap();
+        sessions.keep(kept("c", "two")).unwrap();
+        assert_eq!(
+            [found("b a"), found("b"), found("c")].map(Option::unwrap),
+            ["one", "one", "two"]
+        );
+        assert_eq!([found("a c"), found("a d"), found("d")], [None, None, None]);
+
+        sessions.keep(kept("b", "three")).unwrap();
+        assert_eq!((found("a"), found("b").unwrap().as_str()), (None, "three"));
+        sessions.forget(&addresses("b")).unwrap();
+        assert_eq!((found("b"), found("c").unwrap().as_str()), (None, "two"));
+        sessions.forget(&addresses("c")).unwrap();
+        assert!(!sessions.file().exists());
+    }
+
+    #[test]
+    fn a_file_that_others_may_read_is_not_used_and_not_kept() {
+        let base = tempfile::tempdir().unwrap();
+        DirBuilder::new().mode(0o755).create(base.path().join("strongroom")).unwrap();
+        let sessions = prepared(base.path());
+        let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o777;
+        sessions.keep(kept("a", "one")).unwrap();
+        assert_eq!((mode(&sessions.folder), mode(&sessions.file())), (0o700, 0o600));
+
+        fs::set_permissions(sessions.file(), Permissions::from_mode(0o644)).unwrap();
+        assert!(sessions.find(&addresses("a")).is_none());
+        sessions.keep(kept("a", "two")).unwrap();
+        assert_eq!(mode(&sessions.file()), 0o600);
+
+        let elsewhere = base.path().join("elsewhere");
+        fs::remove_file(sessions.file()).unwrap();
+        std::os::unix::fs::symlink(&elsewhere, sessions.file()).unwrap();
+        sessions.keep(kept("a", "three")).unwrap();
+        assert!(!elsewhere.exists());
+
+        fs::write(sessions.file(), r#"["sr.1.secret"]"#).unwrap();
+        let damaged = sessions.read().err().unwrap().to_string();
+        assert!(damaged.contains("damaged") && !damaged.contains("sr.1"), "{damaged}");
+    }
+
+    #[test]
+    fn the_folder_is_the_first_that_the_environment_names() {
+        let file = |set: &[(&str, &str)]| {
+            let variable = |name: &str| Some(set.iter().find(|it| it.0 == name)?.1.into());
+            Sessions::by(variable).map(|sessions| sessions.folder)
+        };
+        let home = ("HOME", "/h");
+        assert_eq!(file(&[home, ("XDG_RUNTIME_DIR", "/r")]), Some("/r/strongroom".into()));
+        assert_eq!(file(&[home, ("XDG_STATE_HOME", "/s")]), Some("/s/strongroom".into()));
+        let state = Some("/h/.local/state/strongroom".into());
+        assert_eq!(file(&[home, ("XDG_RUNTIME_DIR", "")]), state);
+        assert_eq!(file(&[]), None);
+    }
+
+    #[test]
+    fn a_refusal_says_whether_the_time_was_up() {
+        assert!(kept("a", "t").refusal(Time(1000)).contains("expired at 1970"));
+        assert!(kept("a", "t").refusal(Time(999)).contains("was ended"));
+    }
+}

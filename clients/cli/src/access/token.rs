@@ -1,0 +1,173 @@
+//! The `token` commands, which manage bearer tokens.
+
+mod remarks;
+mod revoke;
+pub(crate) mod secret;
+mod selector;
+
+use clap::{Args, Subcommand};
+use client::{Client, Place};
+use model_types::Network;
+use wire::{CreateToken, Patch, RenewToken, Span, Time, Token, TokenParent, TokenRole, Tokens};
+
+pub(crate) use self::remarks::about as remarks;
+use self::revoke::Revoke;
+use self::selector::Which;
+use crate::display::output::{facts, list, notice, or_dash, rows};
+use crate::display::page::Table;
+use crate::{Failure, Global, display::tip, input::values};
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Create a token and print it; it cannot be printed again
+    Create(Create),
+    /// List the tokens of one namespace
+    List {
+        /// List login sessions instead
+        #[arg(long)]
+        sessions: bool,
+    },
+    /// Extend the lifetime of a token
+    ///
+    /// You must use the token's parent, or be allowed to create the token. This also applies to
+    /// `--self`, so that a stolen token cannot renew itself forever.
+    Renew {
+        #[command(flatten)]
+        which: Which,
+        /// The new lifetime, counted from now; default and maximum: the token's original lifetime
+        #[arg(long, value_name = "DURATION")]
+        ttl: Option<Span>,
+    },
+    /// Revoke a token or a session on every node at once
+    Revoke(Revoke),
+}
+
+#[derive(Args, Debug)]
+pub struct Create {
+    /// The name of the token
+    name: String,
+    /// The token expires after this time, or `never`; default: never, with a warning
+    #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
+    ttl: Option<Patch<Span>>,
+    /// Make a token that never expires, without a warning
+    #[arg(long, conflicts_with = "ttl")]
+    no_expiry: bool,
+    /// The roles of the token, comma-separated: officer, user, auditor, operator, admin. With
+    /// `--namespace` they apply only in that namespace
+    #[arg(long = "role", value_delimiter = ',')]
+    roles: Vec<TokenRole>,
+    /// Create a token with no roles, without a warning
+    #[arg(long, conflicts_with = "roles")]
+    no_role: bool,
+    /// The networks that the token may be used from, comma-separated; default: any
+    #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
+    source: Vec<Network>,
+    /// Create a child of your own token, which needs no permission. The child has only the roles in
+    /// `--role`, never exceeds your permissions, and ends when your token does
+    #[arg(long)]
+    child: bool,
+}
+
+pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    let done = call(command, global).await;
+    done.map_err(|failure| tip::at(failure, &Place::Namespace, "--namespace", global))
+}
+
+async fn call(command: Command, global: &Global) -> Result<(), Failure> {
+    let client = global.client()?;
+    match command {
+        Command::Create(create) => create.run(&client, global).await,
+        Command::List { sessions } => {
+            let tokens =
+                if sessions { client.sessions().await? } else { client.all_tokens().await? };
+            let remarks = remarks(&tokens, Time::now());
+            global.show(&Tokens { tokens, next_page_token: None }, |all| {
+                table(&all.tokens, sessions)
+            })?;
+            warn(remarks);
+            Ok(())
+        }
+        Command::Renew { which, ttl } => {
+            let tokens = if which.is_by_name() { client.all_tokens().await? } else { Vec::new() };
+            let id = which.id(&tokens, &client, global)?;
+            let renewed = match client.renew_token(&id, &RenewToken { ttl }).await {
+                Ok(renewed) => renewed,
+                Err(error) => return Err(selector::locate(error, &id, &client).await),
+            };
+            global.show(&renewed, |token| table(std::slice::from_ref(token), false))
+        }
+        Command::Revoke(revoke) => revoke.run(&client, global).await,
+    }
+}
+
+/// Renders the token list. Scripts depend on the first five columns.
+fn table(tokens: &[Token], of_sessions: bool) -> Table {
+    let row = |token: &Token| {
+        let roles: Vec<_> = remarks::roles(token).iter().map(ToString::to_string).collect();
+        [
+            token.id.clone(),
+            token.name.clone(),
+            roles.join(","),
+            token.created_at.to_string(),
+            or_dash(token.expires_at),
+            or_dash(token.principal.as_ref()),
+            or_dash(token.owner.as_ref()),
+            or_dash(token.parent.as_ref()),
+            or_dash(token.last_used_at),
+            list(&token.source),
+        ]
+    };
+    let header = [
+        "ID",
+        "NAME",
+        "ROLES",
+        "CREATED",
+        "EXPIRES",
+        "PRINCIPAL",
+        "OWNER",
+        "PARENT",
+        "USED",
+        "SOURCE",
+    ];
+    rows(header, tokens.iter().map(row)).wide(&header[if of_sessions { 6 } else { 5 }..])
+}
+
+impl Create {
+    async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        let Self { name, ttl, no_expiry, roles, no_role, source, child } = self;
+        let mut remarks = Vec::new();
+        if ttl.is_none() && !no_expiry && !child {
+            remarks.push("this token never expires: use --ttl, or confirm with --no-expiry");
+        }
+        if roles.is_empty() && !no_role {
+            remarks.push(
+                "this token may do nothing until a policy permits it: use --role, or confirm \
+                 with --no-role",
+            );
+        }
+        let is_of_cluster =
+            |role: &TokenRole| !matches!(role, TokenRole::Officer | TokenRole::User);
+        let reaches_cluster = client.namespace_name().is_none() && roles.iter().any(is_of_cluster);
+        let body = CreateToken {
+            name,
+            ttl: ttl.and_then(|ttl| ttl.over(None)),
+            roles,
+            source: source.iter().map(ToString::to_string).collect(),
+            parent: child.then_some(TokenParent::Caller),
+        };
+        let made = client.create_token(&body).await.map_err(|error| {
+            let place = "at the cluster, where `auditor`, `operator` and `admin` are bound without --namespace";
+            Failure::from(error).advised(|error| tip::forbidden(error, Some(place)).filter(|_| reaches_cluster))
+        })?;
+        global
+            .show(&made, |made| facts([("id", made.id.clone()), ("token", made.token.clone())]))?;
+        warn(remarks);
+        Ok(())
+    }
+}
+
+fn warn<T: std::fmt::Display>(remarks: impl IntoIterator<Item = T>) {
+    for remark in remarks {
+        notice(format!("warning: {remark}"));
+    }
+}

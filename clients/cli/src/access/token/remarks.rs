@@ -1,0 +1,131 @@
+//! Warnings about risky tokens, such as ones that never expire.
+
+use std::time::Duration;
+
+use wire::{Time, Token, TokenRole, Word};
+
+use crate::display::output::some_of;
+
+/// The time limit for token lookups that are only needed for warnings.
+pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+
+pub(crate) fn about(tokens: &[Token], now: Time) -> Vec<String> {
+    let mut remarks = Vec::new();
+    let endless = tokens.iter().filter(|token| token.expires_at.is_none());
+    let (first, others): (Vec<&Token>, Vec<&Token>) = endless.partition(|token| is_first(token));
+    if let Some(token) = first.first() {
+        let alone = is_last_maker(tokens, &token.id, now);
+        let others = if alone { "make others with `token create`, then " } else { "" };
+        remarks.push(format!(
+            "the bootstrap token has every role and never expires: {others}revoke it with `token revoke {}`",
+            token.id
+        ));
+    }
+    // Skip child tokens, which expire with their parent.
+    let others = others.iter().filter(|token| token.parent.is_none());
+    let names = some_of(&others.map(|token| format!("{:?}", token.name)).collect::<Vec<_>>());
+    remarks.extend(names.map(|names| format!("these tokens never expire: {names}")));
+    remarks
+}
+
+/// Returns whether `id` is the only valid token that can create other tokens.
+pub(super) fn is_last_maker(tokens: &[Token], id: &str, now: Time) -> bool {
+    let makes = |role: &Word<TokenRole>| *role == TokenRole::Operator || *role == TokenRole::Admin;
+    let mut makers = tokens
+        .iter()
+        .filter(|token| roles(token).iter().any(makes) && is_alive(token, now))
+        .peekable();
+    makers.peek().is_some() && makers.all(|token| token.id == id)
+}
+
+/// Returns a token's roles, sorted and deduplicated. Uses the `roles` field for older clusters,
+/// which have no bindings.
+pub(super) fn roles(token: &Token) -> Vec<Word<TokenRole>> {
+    if token.bindings.is_empty() {
+        return token.roles.clone();
+    }
+    let mut roles: Vec<_> = token.bindings.iter().map(|binding| binding.role.clone()).collect();
+    roles.sort_by_key(|role| {
+        TokenRole::ALL.iter().position(|known| role == known).unwrap_or(usize::MAX)
+    });
+    roles.dedup();
+    roles
+}
+
+pub(super) fn is_alive(token: &Token, now: Time) -> bool {
+    token.expires_at.is_none_or(|end| end.0 > now.0)
+}
+
+/// Returns whether this is the initial token created when the cluster was bootstrapped.
+fn is_first(token: &Token) -> bool {
+    token.name == "bootstrap"
+        && TokenRole::FIRST_FOUR.iter().all(|role| token.roles.contains(&(*role).into()))
+}
+
+#[cfg(test)]
+pub(super) fn token(id: &str, name: &str, roles: &[TokenRole], expires_at: Option<u64>) -> Token {
+    Token {
+        id: id.into(),
+        name: name.into(),
+        roles: roles.iter().copied().map(Into::into).collect(),
+        created_at: Time(1),
+        expires_at: expires_at.map(Time),
+        ..Token::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Time = Time(1000);
+
+    #[test]
+    fn the_first_token_and_those_without_an_end_are_told() {
+        let first = token("f", "bootstrap", TokenRole::FIRST_FOUR, None);
+        let alone = about(std::slice::from_ref(&first), NOW);
+        assert!(
+            alone[0].contains("make others") && alone[0].contains("token revoke f"),
+            "{alone:?}"
+        );
+        let operator = token("o", "ann", &[TokenRole::Operator], Some(2000));
+        assert!(!about(&[first, operator.clone()], NOW)[0].contains("make others"));
+
+        let endless = (0..7).map(|n| token(&n.to_string(), &format!("ci-{n}"), &[], None));
+        let told = about(&endless.chain([operator]).collect::<Vec<_>>(), NOW);
+        let names = r#""ci-0", "ci-1", "ci-2", "ci-3", "ci-4" and 2 more"#;
+        assert_eq!(told, [format!("these tokens never expire: {names}")]);
+        // The name alone does not make a token the bootstrap token.
+        let named = about(&[token("n", "bootstrap", &[TokenRole::User], None)], NOW);
+        assert_eq!(named, [r#"these tokens never expire: "bootstrap""#]);
+    }
+
+    #[test]
+    fn roles_are_those_of_the_bindings() {
+        let binding = |role: TokenRole| wire::Binding {
+            id: "b".into(),
+            subject: "token:1".into(),
+            role: role.into(),
+            scope: "cluster".into(),
+            inherited: false,
+            created_at: NOW,
+            revision: 1,
+        };
+        let bindings = [TokenRole::Admin, TokenRole::User, TokenRole::Admin].map(binding).into();
+        let admin = Token { bindings, ..token("1", "a", &[TokenRole::User], None) };
+        assert_eq!(roles(&admin), [TokenRole::User, TokenRole::Admin]);
+        assert!(is_last_maker(&[admin], "1", NOW));
+    }
+
+    #[test]
+    fn only_operators_that_are_still_good_make_tokens() {
+        let operator = |id, end| token(id, "o", &[TokenRole::Operator], end);
+        let auditor = token("a", "a", &[TokenRole::Auditor], None);
+        let tokens = [operator("1", None), operator("2", Some(999)), auditor];
+        assert!(is_last_maker(&tokens, "1", NOW));
+        assert!(!is_last_maker(&tokens, "2", NOW), "another one is left");
+        assert!(!is_last_maker(&tokens, "a", NOW));
+        assert!(!is_last_maker(&[operator("1", None), operator("2", Some(1001))], "1", NOW));
+        assert!(!is_last_maker(&[], "1", NOW));
+    }
+}

@@ -1,0 +1,75 @@
+//! The `token revoke` command.
+
+use std::io::{self, IsTerminal};
+
+use clap::Args;
+use client::{Client, Place};
+use wire::{Code, Time, Token, TokenRole};
+
+use super::remarks::{PATIENCE, is_last_maker, roles};
+use super::selector::{Which, locate};
+use crate::display::output::{confirm, notice};
+use crate::{Failure, Global};
+
+#[derive(Args, Debug)]
+pub struct Revoke {
+    #[command(flatten)]
+    which: Which,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl Revoke {
+    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        let hasty = client.with_deadline(PATIENCE);
+        let tokens = if self.which.is_by_name() {
+            client.all_tokens().await?
+        } else {
+            // With an id, the list is optional: the caller may not be allowed to list tokens, and a
+            // revocation must not be delayed.
+            hasty.all_tokens().await.unwrap_or_default()
+        };
+        let id = self.which.id(&tokens, client, global)?;
+        if let Some(last) = what_is_lost(&hasty, &tokens, &id).await {
+            if io::stdin().is_terminal() {
+                confirm(&format!("Revoke {id}? {last}."), self.yes)?;
+            } else {
+                notice(format!("warning: {last}"));
+            }
+        }
+        if let Err(error) = client.revoke_token(&id).await
+            && !self.revoke_as_holder(client, &id, &error).await
+        {
+            return Err(locate(error, &id, client).await);
+        }
+        notice(format!("revoked {id}"));
+        Ok(())
+    }
+
+    /// Retries the revocation authenticated as the token itself, so that revoking a leaked token
+    /// needs neither a role nor the right `--namespace`.
+    async fn revoke_as_holder(&self, client: &Client, id: &str, error: &client::Error) -> bool {
+        let Some(Ok(holder)) = self.which.secret().map(|it| client.with_token(it)) else {
+            return false;
+        };
+        matches!(error.code(), Some(Code::NotFound | Code::Forbidden | Code::Unauthenticated))
+            && holder.revoke_token(id).await.is_ok()
+    }
+}
+
+async fn what_is_lost(client: &Client, tokens: &[Token], id: &str) -> Option<&'static str> {
+    // Other namespaces cannot be locked out, because cluster admins can create tokens for them.
+    if client.namespace_name().is_some_and(|name| name != model_types::Namespace::DEFAULT) {
+        return None;
+    }
+    if is_last_maker(tokens, id, Time::now()) {
+        return Some("it is the last token that can make others");
+    }
+    tokens
+        .iter()
+        .find(|token| token.id == id && roles(token).contains(&TokenRole::Admin.into()))?;
+    let admins = client.bindings(&Place::Cluster, None, Some(TokenRole::Admin)).await.ok()?;
+    let is_last = matches!(&admins[..], [only] if only.subject == format!("token:{id}"));
+    is_last.then_some("it is the last admin of the cluster: only `recover-access` makes another")
+}

@@ -1,0 +1,192 @@
+//! `cluster`: the members, the leader, the KEK and the settings of a cluster.
+
+use clap::{Args, Subcommand};
+use wire::{ExposedVersions, Span};
+
+use crate::admin::enrolment::{self, Approve, JoinToken};
+use crate::admin::node::NodeArgument;
+use crate::admin::overview::describe;
+use crate::admin::removal::{Evict, Remove};
+use crate::admin::settings::SetSettings;
+use crate::display::output::{facts, notice};
+use crate::{Failure, Global, admin::kek};
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Show the members, the KEK and how many node failures the cluster can tolerate
+    Status,
+    /// Create a join token for new nodes
+    JoinToken(JoinToken),
+    /// List the join tokens without their secrets
+    JoinTokens,
+    /// Revoke a join token
+    RevokeJoinToken {
+        /// The id of the join token, or the token itself
+        token: String,
+    },
+    /// List the nodes that are waiting for approval
+    Joins,
+    /// Admit a waiting node by signing its join request with operator keys
+    Approve(Approve),
+    /// Remove a node permanently
+    Remove(Remove),
+    /// Remove a node permanently; with `--hsm-lost`, also rotate the encryption keys that its HSM could open
+    Evict(Evict),
+    /// List the key versions that can be unwrapped with a node's lost HSM and a copy of the Raft
+    /// log
+    Exposed {
+        /// The name or the id of the node
+        node: NodeArgument,
+    },
+    /// Transfer the leadership to another node
+    TransferLeader {
+        /// The name or the id of the next leader; default: any healthy node
+        #[arg(long, value_name = "NODE")]
+        to: Option<NodeArgument>,
+    },
+    /// Prevent a node from becoming leader
+    Cordon {
+        /// The name or the id of the node
+        node: NodeArgument,
+    },
+    /// Allow a node to become leader again
+    Uncordon {
+        /// The name or the id of the node
+        node: NodeArgument,
+    },
+    /// Rotate the key-encryption key (KEK), starting a new KEK epoch
+    RotateKek {
+        /// Wait until every key is wrapped under the new epoch
+        #[arg(long)]
+        wait: bool,
+        /// The time limit for `--wait`; the rotation continues after it
+        #[arg(long, value_name = "DURATION", default_value = "24h", requires = "wait")]
+        timeout: Span,
+    },
+    /// Show or replace the operators, who approve new members. Without a subcommand, print their
+    /// keys in PEM
+    Operators {
+        #[command(subcommand)]
+        command: Option<crate::admin::operators::Command>,
+    },
+    /// Print the CA certificates that callers must trust, in PEM
+    Ca,
+    /// Replace the CA that issues the nodes' certificates
+    RotateCa(RotateCa),
+    /// Write a snapshot of the state now
+    Snapshot,
+    /// Show the settings, or change those that are given
+    Settings(SetSettings),
+}
+
+#[derive(Args, Debug)]
+pub struct RotateCa {
+    /// The delay before the new CA starts issuing certificates; distribute the output of `cluster
+    /// ca` to clients before then
+    #[arg(long, value_name = "DURATION", default_value = "24h")]
+    after: Span,
+    /// Finish an earlier rotation: stop trusting the former CA now
+    #[arg(long, conflicts_with = "after")]
+    finish: bool,
+}
+
+pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    // `operators public` and `operators sign` work without a cluster, so the client is built on demand.
+    let client = || global.client();
+    match command {
+        Command::Operators { command: None } => {
+            global.show(&client()?.operators().await?, crate::admin::operators_pem::write)
+        }
+        Command::Operators { command: Some(command) } => {
+            crate::admin::operators::run(command, global).await
+        }
+        Command::Status => global.show(&client()?.cluster().await?, describe),
+        Command::JoinToken(token) => {
+            let made = token.run(&client()?).await?;
+            global
+                .show(&made, |made| facts([("id", made.id.clone()), ("token", made.token.clone())]))
+        }
+        Command::JoinTokens => {
+            let all = wire::JoinTokens { join_tokens: client()?.join_tokens().await? };
+            global.show(&all, |all| enrolment::tokens_table(&all.join_tokens))
+        }
+        Command::RevokeJoinToken { token } => {
+            let token = crate::access::token::secret::id_of(token);
+            client()?.revoke_join_token(&token).await?;
+            done(&format!("revoked the join token {token}"))
+        }
+        Command::Joins => {
+            let all = wire::Joins { joins: client()?.joins().await? };
+            global.show(&all, |all| enrolment::joins_table(&all.joins))
+        }
+        Command::Approve(approve) => approve.run(&client()?).await,
+        Command::Remove(remove) => remove.run(&client()?).await,
+        Command::Evict(evict) => evict.run(&client()?).await,
+        Command::Exposed { node } => {
+            let client = client()?;
+            let versions = kek::exposed(&client, node.id(&client).await?).await?;
+            let exposed = ExposedVersions { versions, next_page_token: None };
+            global.show(&exposed, |all| kek::exposed_table(&all.versions))
+        }
+        Command::TransferLeader { to } => {
+            let client = client()?;
+            let to = match &to {
+                Some(node) => Some(node.id(&client).await?),
+                None => None,
+            };
+            client.transfer_leader(to).await?;
+            done("transferred the leadership")
+        }
+        Command::Cordon { node } => {
+            let client = client()?;
+            client.cordon(node.id(&client).await?).await?;
+            done(&format!("cordoned {node}"))
+        }
+        Command::Uncordon { node } => {
+            let client = client()?;
+            client.uncordon(node.id(&client).await?).await?;
+            done(&format!("uncordoned {node}"))
+        }
+        Command::RotateKek { wait: true, timeout } => {
+            let client = client()?;
+            let made = client.rotate_kek().await?;
+            done(&kek::wait(&client, made.epoch, timeout.into()).await?)
+        }
+        Command::RotateKek { wait: false, .. } => {
+            let made = client()?.rotate_kek().await?;
+            global.show(&made, |kek| {
+                let (epoch, state) = (kek.epoch, kek.state);
+                format!("epoch {epoch} of the KEK is {state}; `cluster status` shows the progress")
+            })
+        }
+        Command::Ca => global.show(&client()?.ca().await?, |ca| ca.bundle.trim_end().to_owned()),
+        Command::RotateCa(RotateCa { finish: true, .. }) => {
+            client()?.drop_former_ca().await?;
+            done("the former CA is no longer trusted")
+        }
+        Command::RotateCa(RotateCa { after, .. }) => {
+            client()?.rotate_ca(Some(after)).await?;
+            done(&format!(
+                "the new CA issues certificates in {after}: give clients the output of `cluster \
+                 ca` before then"
+            ))
+        }
+        Command::Snapshot => match client()?.snapshot().await? {
+            Some(snapshot) => {
+                global.show(&snapshot, |snapshot| format!("snapshot at index {}", snapshot.index))
+            }
+            None => done("the leader is writing a snapshot"),
+        },
+        Command::Settings(settings) => settings.run(&client()?, global).await,
+    }
+}
+
+/// Prints a confirmation for an operation that has no response body.
+#[expect(
+    clippy::unnecessary_wraps,
+    reason = "it is the last expression of match arms that can fail"
+)]
+fn done(what: &str) -> Result<(), Failure> {
+    notice(what);
+    Ok(())
+}

@@ -1,0 +1,300 @@
+//! Commands that admit new nodes: join tokens, operator-signed grants, and approvals.
+//!
+//! The statements that operators sign are built or decoded locally. Only signatures leave this
+//! machine, never private keys.
+
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueHint};
+use client::Client;
+use crypto::sign::{GRANT, MEMBER, OperatorKey};
+use model_types::{Lineage, TokenId};
+use trust::{GrantStatement, Statement};
+use wire::{
+    Approve as ApproveBody, Bytes64, CreateJoinToken, GrantJoins, Join, JoinTokenStatus,
+    MemberRole, Span, Time,
+};
+use zeroize::Zeroizing;
+
+use crate::choice::one_of;
+use crate::display::output::{confirm_by, facts, notice, or_dash, rows};
+use crate::display::page::{Page, Table};
+use crate::kit::{self, operator_keys, signatures};
+use crate::{Failure, display::printable, display::target};
+
+#[derive(Args, Debug)]
+pub struct JoinToken {
+    /// Allow only the node with this name to join; default: any name
+    #[arg(long)]
+    name: Option<String>,
+    /// Allow only nodes whose name matches this pattern, where `*` matches any characters
+    #[arg(long, value_name = "PATTERN", conflicts_with = "name")]
+    name_pattern: Option<String>,
+    /// Allow only nodes in this zone to join; default: any zone
+    #[arg(long)]
+    zone: Option<String>,
+    /// The role of nodes that join with the token; default: voter
+    #[arg(long, value_parser = one_of!(MemberRole))]
+    role: Option<MemberRole>,
+    /// How many nodes may join with the token; default: 1
+    #[arg(long, value_name = "NUMBER")]
+    uses: Option<u32>,
+    /// The token expires after this time
+    #[arg(long, value_name = "DURATION", default_value = "1h")]
+    ttl: Span,
+    /// Admit nodes without an approval: anyone who has the token can join
+    #[arg(long, requires = "operator_keys")]
+    auto_approve: bool,
+    /// With `--auto-approve`: an operator's private key; repeat for each signer
+    #[arg(
+        long = "operator-key",
+        env = "STRONGROOM_OPERATOR_KEY",
+        hide_env_values = true,
+        allow_hyphen_values = true,
+        value_name = "FILE",
+        value_hint = ValueHint::FilePath
+    )]
+    operator_keys: Vec<PathBuf>,
+}
+
+#[derive(Args, Debug)]
+pub struct Approve {
+    /// The name of the node, or the id of its join request; default: the only waiting node
+    join: Option<String>,
+    /// An operator's private key (Ed25519, PKCS#8 PEM); repeat for each signer on this machine
+    #[arg(
+        long = "operator-key",
+        env = "STRONGROOM_OPERATOR_KEY",
+        hide_env_values = true,
+        allow_hyphen_values = true,
+        value_name = "FILE",
+        value_hint = ValueHint::FilePath,
+        required_unless_present = "signatures"
+    )]
+    operator_keys: Vec<PathBuf>,
+    /// A file that another operator wrote with `--out`; repeat it for each
+    #[arg(long = "signature", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    signatures: Vec<PathBuf>,
+    /// Only write the signature to this file, for the operator who approves the node
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    out: Option<PathBuf>,
+    /// The fingerprint that the joining node printed; nothing is signed if it differs
+    #[arg(long)]
+    fingerprint: Option<String>,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+}
+
+impl JoinToken {
+    pub(crate) async fn run(self, client: &Client) -> Result<wire::JoinToken, Failure> {
+        let signers = self.auto_approve.then(|| operator_keys(&self.operator_keys)).transpose()?;
+        let mut made = client.create_join_token(&self.body()).await?;
+        if let Some(signers) = signers {
+            let key = self.grant(client, &made, &signers).await.inspect_err(|_| {
+                notice(format!("nodes that join with the token {} need an approval", made.id));
+            })?;
+            made.token = format!("{}.{}", made.token, key.as_str());
+        }
+        Ok(made)
+    }
+
+    fn body(&self) -> CreateJoinToken {
+        CreateJoinToken {
+            name: self.name.clone(),
+            name_pattern: self.name_pattern.clone(),
+            zone: self.zone.clone(),
+            role: self.role,
+            uses: self.uses,
+            ttl: self.ttl,
+            auto_approve: None,
+        }
+    }
+
+    /// Uploads an operator-signed grant that pre-approves the nodes joining with this token.
+    /// Returns the grant's private key, which a joining node needs and the cluster never sees.
+    async fn grant(
+        &self,
+        client: &Client,
+        made: &wire::JoinToken,
+        operators: &[OperatorKey],
+    ) -> Result<Zeroizing<String>, Failure> {
+        let malformed = || Failure::local("the server's join token is malformed");
+        let parts: Vec<&str> = made.token.split('.').collect();
+        let [_, id, _, lineage, _] = parts.as_slice() else { return Err(malformed()) };
+        let token = TokenId::parse(id).ok_or_else(malformed)?;
+        let lineage = Lineage::parse(lineage).ok_or_else(malformed)?;
+        let mut seed = Zeroizing::new([0; 32]);
+        crypto::random(seed.as_mut()).map_err(Failure::local)?;
+        let statement = GrantStatement {
+            lineage,
+            token,
+            key: OperatorKey::from_seed(&seed).public().0,
+            name: self.name.clone(),
+            name_pattern: self.name_pattern.clone(),
+            zone: self.zone.clone(),
+            role: self.role.unwrap_or(MemberRole::Voter),
+            uses: self.uses.unwrap_or(1),
+            expires_at: model_types::Time(Time::now().0.saturating_add(self.ttl.as_millis())),
+        }
+        .to_bytes();
+        let signatures = signatures(operators, GRANT, &statement);
+        let body = GrantJoins { statement: Bytes64(statement), signatures: Bytes64(signatures) };
+        client.grant_joins(&made.id, &body).await?;
+        Ok(Zeroizing::new(hex::encode(seed.as_slice())))
+    }
+}
+
+pub(crate) fn tokens_table(tokens: &[JoinTokenStatus]) -> Table {
+    let table = rows(
+        ["ID", "FOR", "ZONE", "ROLE", "USES LEFT", "EXPIRES", "ADMITS"],
+        tokens.iter().map(|token| {
+            [
+                token.id.clone(),
+                or_dash(token.name.clone().or_else(|| token.name_pattern.clone())),
+                or_dash(token.zone.clone()),
+                token.role.to_string(),
+                token.uses_left.to_string(),
+                token.expires_at.to_string(),
+                if token.auto_approve { "by itself" } else { "with operators" }.to_owned(),
+            ]
+        }),
+    );
+    table.spare(["ROLE", "ZONE"])
+}
+
+impl Approve {
+    pub(crate) async fn run(self, client: &Client) -> Result<(), Failure> {
+        let keys = operator_keys(&self.operator_keys)?;
+        let joins = client.joins().await?;
+        let join = pick(&joins, self.join.as_deref())?;
+        let statement: Statement = trust::decode(&join.statement.0).map_err(Failure::local)?;
+        let fingerprint = statement.fingerprint();
+        if fingerprint != join.fingerprint || statement.name != join.name {
+            return Err(Failure::local(format_args!(
+                "the server shows node {:?} with fingerprint {}, but the statement to be signed is for \
+                 {:?} with {fingerprint}: do not trust that server",
+                join.name, join.fingerprint, statement.name,
+            )));
+        }
+        let mut shown = vec![
+            ("join", join.id.clone()),
+            ("node", format!("{} {}", statement.node, statement.name)),
+            ("zone", or_dash(join.zone.as_deref().map(printable::line))),
+            ("role", join.role.to_string()),
+            ("lineage", statement.lineage.to_string()),
+            ("requested", join.requested_at.to_string()),
+            (
+                "replaces",
+                or_dash(join.replaces.map(|node| format!("node {node}, which is then removed"))),
+            ),
+            ("HSM verified by", or_dash(join.proved_to.map(|node| format!("node {node}")))),
+        ];
+        // When prompting, show the fingerprint last and on its own, so that text supplied by the
+        // node cannot imitate it.
+        let asks = self.fingerprint.is_none() && !self.yes && std::io::stdin().is_terminal();
+        if !asks {
+            shown.push(("fingerprint", fingerprint.clone()));
+        }
+        notice(facts(shown));
+        match self.fingerprint.as_deref().map(str::trim) {
+            Some(expected) if expected == fingerprint => {}
+            Some(expected) => {
+                return Err(Failure::local(format_args!(
+                    "expected fingerprint {expected}, got {fingerprint}: nothing is signed"
+                )));
+            }
+            None if self.yes => {}
+            None => compare(&fingerprint)?,
+        }
+        let mut signatures = signatures(&keys, MEMBER, &join.statement.0);
+        for file in &self.signatures {
+            signatures.extend(read_signature(file)?);
+        }
+        if let Some(out) = &self.out {
+            target::replace(out, hex::encode(signatures).as_bytes())?;
+            notice(format!("signed for {}, which is not approved yet", join.name));
+            return Ok(());
+        }
+        let (statement, signature) = (join.statement.clone(), Bytes64(signatures));
+        client.approve(&join.id, &ApproveBody { statement, signature }).await?;
+        notice(format!("approved {}", join.name));
+        Ok(())
+    }
+}
+
+/// Prompts the user to compare the fingerprint with the one that the joining node printed.
+fn compare(fingerprint: &str) -> Result<(), Failure> {
+    let (first, _) = fingerprint.split_once('-').unwrap_or((fingerprint, ""));
+    let question =
+        format!("\n{fingerprint}\n\nIf the node shows the same fingerprint, type its first group");
+    confirm_by(&question, first)
+}
+
+/// Reads a signature file written by `cluster approve --out`: 64 hex-encoded bytes per operator.
+fn read_signature(file: &Path) -> Result<Vec<u8>, Failure> {
+    let text = kit::read(file)?;
+    hex::decode(text.trim()).map_err(|error| Failure::at(file, error))
+}
+
+fn pick<'a>(joins: &'a [Join], asked: Option<&str>) -> Result<&'a Join, Failure> {
+    let fits = |join: &&Join| asked.is_none_or(|asked| asked == join.id || asked == join.name);
+    let mut matching = joins.iter().filter(fits);
+    match (matching.next(), matching.next()) {
+        (Some(join), None) => Ok(join),
+        (None, _) => Err(Failure::local(match asked {
+            Some(asked) => format!("no node waits to join as {asked:?}"),
+            None => "no node waits to join".to_owned(),
+        })),
+        (Some(_), Some(_)) => Err(Failure::local(format!(
+            "several nodes wait to join: name one of them\n{}",
+            Page::from(joins_table(joins))
+        ))),
+    }
+}
+
+pub(crate) fn joins_table(joins: &[Join]) -> Table {
+    let table = rows(
+        ["ID", "NAME", "ZONE", "ROLE", "REPLACES", "REQUESTED", "FINGERPRINT"],
+        joins.iter().map(|join| {
+            [
+                join.id.clone(),
+                join.name.clone(),
+                or_dash(join.zone.clone()),
+                join.role.to_string(),
+                or_dash(join.replaces),
+                join.requested_at.to_string(),
+                join.fingerprint.clone(),
+            ]
+        }),
+    );
+    table.spare(["REQUESTED", "REPLACES", "ROLE", "ZONE"])
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn keys_of_operators_are_read_for_a_grant_only() {
+        let limit = Duration::from_millis(50);
+        let nobody = Client::builder(["https://127.0.0.1:1"]).deadline(limit).build().unwrap();
+        let token = |auto_approve| JoinToken {
+            name: None,
+            name_pattern: None,
+            zone: None,
+            role: None,
+            uses: None,
+            ttl: Span::from_hours(1),
+            auto_approve,
+            operator_keys: vec!["/no/such/key".into()],
+        };
+        let failure = token(true).run(&nobody).await.unwrap_err();
+        assert!(matches!(failure, Failure::Local(_)), "{failure}");
+        let failure = token(false).run(&nobody).await.unwrap_err();
+        assert!(matches!(failure, Failure::Client(_)), "{failure}");
+    }
+}

@@ -1,0 +1,183 @@
+//! Reports on key-encryption key (KEK) rotation: its progress, the older KEK epochs still in use,
+//! and the key versions exposed by a lost HSM.
+
+use std::time::{Duration, Instant};
+
+use client::{Client, Error};
+use indicatif::{ProgressBar, ProgressStyle};
+use wire::{ClusterStatus, ExposedVersion, Exposure, KekState, NodeId, OutgoingEpoch, Page};
+
+use crate::Failure;
+use crate::admin::node::list;
+use crate::display::output::{count, rows};
+use crate::display::page::{self, Table};
+
+const POLL: Duration = Duration::from_millis(500);
+
+/// Waits until all keys are wrapped under KEK `epoch` or later, and every reachable node has
+/// destroyed the older KEKs. Unreachable nodes do so later.
+///
+/// Fails if a damaged key cannot be unwrapped and so remains under an older KEK.
+pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result<String, Failure> {
+    let until = Instant::now() + limit;
+    let bar = bar();
+    loop {
+        let failure = match client.cluster().await {
+            Ok(cluster) => {
+                bar.set_length(cluster.kek.total);
+                bar.set_position(cluster.kek.rewrapped);
+                bar.set_message(phase(&cluster, epoch));
+                if let Some(end) = ended(&cluster, epoch) {
+                    bar.finish_and_clear();
+                    return end.map_err(Failure::local);
+                }
+                None
+            }
+            // Keep polling: these errors also occur briefly during a leader change.
+            Err(error @ (Error::Unreachable { .. } | Error::Protocol { .. })) => Some(error),
+            Err(Error::Problem(problem)) if problem.status >= 500 => Some(Error::Problem(problem)),
+            Err(error) => return Err(error.into()),
+        };
+        if Instant::now() >= until {
+            bar.finish_and_clear();
+            let why = failure.map_or_else(String::new, |error| format!(": {error}"));
+            return Err(Failure::local(format_args!(
+                "epoch {epoch} has not replaced the earlier epochs after {limit:?}{why}; the rotation \
+                 continues, see `cluster status`"
+            )));
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+fn bar() -> ProgressBar {
+    let style = "{bar:32} {pos}/{len} blobs {msg} {eta}";
+    let style = ProgressStyle::with_template(style).expect("the template is well-formed");
+    ProgressBar::new(0).with_style(style)
+}
+
+fn before(cluster: &ClusterStatus, epoch: u32) -> impl Iterator<Item = &OutgoingEpoch> {
+    cluster.kek.outgoing.iter().filter(move |one| one.epoch < epoch)
+}
+
+fn phase(cluster: &ClusterStatus, epoch: u32) -> String {
+    if cluster.kek.epoch < epoch {
+        "distributing the epoch".to_owned()
+    } else if before(cluster, epoch).any(|one| one.versions > one.damaged) {
+        "re-wrapping".to_owned()
+    } else {
+        "re-wrapped, destroying the old epoch".to_owned()
+    }
+}
+
+/// Returns the outcome of the KEK rotation, or `None` while it is in progress.
+fn ended(cluster: &ClusterStatus, epoch: u32) -> Option<Result<String, String>> {
+    if cluster.kek.epoch < epoch {
+        return None;
+    }
+    let answers = |node: &NodeId| {
+        cluster.nodes.iter().any(|known| known.id == *node && known.phase.is_some())
+    };
+    let (mut damaged, mut waits) = (0, Vec::new());
+    for one in before(cluster, epoch) {
+        let moving = one.versions > one.damaged;
+        let held = one.versions == 0 && one.held_by.iter().any(answers);
+        if moving || held || (one.versions == 0 && one.state != KekState::Retired) {
+            return None;
+        }
+        damaged += one.damaged;
+        waits.extend(&one.held_by);
+    }
+    if damaged > 0 {
+        let versions = count(damaged, "version");
+        let why = format!("{versions} cannot be opened and stay under an earlier epoch");
+        return Some(Err(why));
+    }
+    waits.sort_unstable();
+    waits.dedup();
+    let done = format!("epoch {epoch} has replaced the earlier epochs");
+    Some(Ok(match waits.as_slice() {
+        [] => done,
+        nodes => {
+            format!("{done}, except in the slots of {}, which do not answer", list(nodes, cluster))
+        }
+    }))
+}
+
+/// Renders a table of older KEK epochs and what still depends on each.
+pub(crate) fn earlier_epochs(cluster: &ClusterStatus) -> page::Page {
+    let epochs = &cluster.kek.outgoing;
+    if epochs.is_empty() {
+        return page::Page::default();
+    }
+    let nodes = |nodes: &[NodeId]| match nodes {
+        [] => "-".to_owned(),
+        nodes => list(nodes, cluster),
+    };
+    let table = rows(
+        ["EPOCH", "STATE", "BLOBS", "DAMAGED", "IN SLOTS OF", "IN LOGS OF", "IN BACKUP"],
+        epochs.iter().map(|one| {
+            [
+                one.epoch.to_string(),
+                one.state.to_string(),
+                one.versions.to_string(),
+                one.damaged.to_string(),
+                nodes(&one.held_by),
+                nodes(&one.kept_by),
+                yes_or_no(one.in_backup),
+            ]
+        }),
+    );
+    table.into()
+}
+
+/// Summarizes the key versions that a lost HSM exposes.
+pub(crate) fn exposure(one: &Exposure) -> String {
+    let Exposure { node, name, at, versions, keys, rotated, .. } = one;
+    let rotation = match one.rotated_at {
+        Some(at) => format!("automatic rotation finished at {at}"),
+        None => format!("{rotated} of {} checked for rotation", count(*keys, "key")),
+    };
+    format!(
+        "EXPOSED: the HSM of {name} (id {node}) is lost since {at}; with a copy of the log it opens {}; \
+         {rotation}; see `cluster exposed {node}`",
+        count(*versions, "version")
+    )
+}
+
+/// Fetches all key versions that the node's lost HSM can unwrap.
+pub(crate) async fn exposed(client: &Client, node: NodeId) -> Result<Vec<ExposedVersion>, Failure> {
+    let mut page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
+    let mut all: Vec<ExposedVersion> = Vec::new();
+    loop {
+        let found = client.exposed(node, &page).await?;
+        all.extend(found.versions);
+        page.page_token = found.next_page_token;
+        if page.page_token.is_none() {
+            // A key version that is rewrapped between two page requests can appear twice.
+            let name = |one: &ExposedVersion| (one.namespace.clone(), one.key.clone(), one.version);
+            all.sort_by_key(name);
+            all.dedup_by_key(|one| name(one));
+            return Ok(all);
+        }
+    }
+}
+
+pub(crate) fn exposed_table(versions: &[ExposedVersion]) -> Table {
+    rows(
+        ["NAMESPACE", "KEY", "VERSION", "STATE", "PRIMARY"],
+        versions.iter().map(|one| {
+            [
+                one.namespace.clone(),
+                one.key.clone(),
+                one.version.to_string(),
+                one.state.to_string(),
+                yes_or_no(one.primary),
+            ]
+        }),
+    )
+}
+
+fn yes_or_no(is: bool) -> String {
+    if is { "yes" } else { "no" }.to_owned()
+}

@@ -1,0 +1,268 @@
+//! `cluster operators`: shows and replaces the operators, whose signatures admit cluster members.
+//!
+//! A proposed change is a file that the operators pass around. Each one reviews it and adds a
+//! signature, so no private key leaves its machine.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand, ValueHint};
+use client::Client;
+use crypto::sign::{OPERATORS, OperatorKey, OperatorPublic};
+use model_types::Lineage;
+use serde::{Deserialize, Serialize};
+use trust::{KitStatement, Operators, OperatorsStatement, Statement};
+use wire::{Bytes64, ClusterOperators, RotateOperators};
+
+use crate::display::output::{confirm, facts, notice, print};
+use crate::display::page::Page;
+use crate::kit::{self, operator_key, operator_keys};
+use crate::{Failure, Global, display::target};
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Show the operators and how many of them must sign
+    Show,
+    /// Print the public key of an operator, for `prepare`
+    Public {
+        /// The operator's private key (Ed25519, PKCS#8 PEM); created if the file is missing
+        #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+        operator_key: PathBuf,
+    },
+    /// Write a file that proposes a new set of operators, ready for signing
+    Prepare(Prepare),
+    /// Check the file from `prepare` and sign it
+    Sign(Sign),
+    /// Replace the operators with those in the signed file
+    Rotate {
+        /// The file from `prepare`, with every signature
+        #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+        change: PathBuf,
+    },
+}
+
+#[derive(Args, Debug)]
+pub struct Prepare {
+    /// The public key of a new operator, 64 hexadecimal digits; repeat it for each
+    #[arg(long = "operator", value_name = "PUBLIC", required = true)]
+    operators: Vec<String>,
+    /// How many of the new operators must sign to admit a member
+    #[arg(long)]
+    threshold: u16,
+    /// The file to write
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    out: PathBuf,
+}
+
+#[derive(Args, Debug)]
+pub struct Sign {
+    /// The file from `prepare`; the signatures are added to it
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    change: PathBuf,
+    /// The private key of a current or new operator; repeat for each signer on this machine
+    #[arg(
+        long = "operator-key",
+        env = "STRONGROOM_OPERATOR_KEY",
+        hide_env_values = true,
+        allow_hyphen_values = true,
+        value_name = "FILE",
+        value_hint = ValueHint::FilePath,
+        required = true
+    )]
+    operator_keys: Vec<PathBuf>,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+}
+
+/// The file that the operators sign. The signatures cover `statement` only. `members` and
+/// `recovery_kits` are there for the operators to read, and are compared with the statement.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct Change {
+    statement: Bytes64,
+    /// The admission statements of the current members, which the new operators endorse.
+    members: Vec<Bytes64>,
+    recovery_kits: Vec<Bytes64>,
+    signatures: Vec<Bytes64>,
+}
+
+pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    match command {
+        Command::Show => global.show(&global.client()?.operators().await?, shown),
+        Command::Public { operator_key } => public(&operator_key),
+        Command::Prepare(prepare) => prepare.run(&global.client()?).await,
+        Command::Sign(sign) => sign.run(),
+        Command::Rotate { change } => {
+            let change = Change::read(&change)?;
+            change.check()?;
+            let signatures: Vec<u8> = change.signatures.into_iter().flat_map(|one| one.0).collect();
+            let body =
+                RotateOperators { statement: change.statement, signatures: Bytes64(signatures) };
+            global.client()?.rotate_operators(&body).await?;
+            notice("the new operators are in force");
+            Ok(())
+        }
+    }
+}
+
+fn shown(all: &ClusterOperators) -> Page {
+    let keys: Vec<String> = all.operators.iter().map(|key| hex::encode(&key.0)).collect();
+    facts([
+        ("changes so far", all.number.to_string()),
+        ("have to sign", format!("{} of {}", all.threshold, keys.len())),
+        ("operators", keys.join("\n")),
+        ("members", all.members.len().to_string()),
+        ("recovery kits", all.recovery_kits.len().to_string()),
+    ])
+}
+
+fn public(file: &Path) -> Result<(), Failure> {
+    if !file.exists() {
+        let key = OperatorKey::generate().map_err(Failure::local)?;
+        kit::write(file, key.to_pem().as_bytes())?;
+        notice(format!("created the operator key {}", file.display()));
+    }
+    let key = operator_key(file)?;
+    print(&hex::encode(key.public().0))
+}
+
+impl Prepare {
+    async fn run(self, client: &Client) -> Result<(), Failure> {
+        let now = client.operators().await?;
+        let strange = || Failure::local("the server's lineage is not 32 hexadecimal digits");
+        let lineage = Lineage::parse(&now.lineage_id).ok_or_else(strange)?;
+        let key = |bytes: &[u8]| -> Result<[u8; 32], Failure> {
+            bytes
+                .try_into()
+                .map_err(|_| Failure::local("an operator's public key must be 32 bytes"))
+        };
+        let before = now.operators.iter().map(|known| key(&known.0)).collect::<Result<_, _>>()?;
+        let after = self
+            .operators
+            .iter()
+            .map(|text| key(&hex::decode(text).map_err(Failure::local)?))
+            .collect::<Result<_, _>>()?;
+        let statement = OperatorsStatement {
+            lineage,
+            number: now.number + 1,
+            before: Operators {
+                keys: before,
+                threshold: u16::try_from(now.threshold).map_err(Failure::local)?,
+            },
+            after: Operators { keys: after, threshold: self.threshold },
+            vouched: vouched(&now.members, &now.recovery_kits),
+        };
+        let change = Change {
+            statement: Bytes64(statement.to_bytes()),
+            members: now.members,
+            recovery_kits: now.recovery_kits,
+            signatures: Vec::new(),
+        };
+        notice(change.check()?);
+        change.write(&self.out)
+    }
+}
+
+impl Sign {
+    fn run(self) -> Result<(), Failure> {
+        let keys = operator_keys(&self.operator_keys)?;
+        let mut change = Change::read(&self.change)?;
+        notice(change.check()?);
+        confirm("Are these the right operators and members?", self.yes)?;
+        for key in &keys {
+            let signature = key.sign(OPERATORS, &change.statement.0).to_vec();
+            if !change.signatures.iter().any(|known| known.0 == signature) {
+                change.signatures.push(Bytes64(signature));
+            }
+        }
+        change.write(&self.change)
+    }
+}
+
+/// Computes the digests of the member and recovery kit statements that the new operators endorse.
+fn vouched(members: &[Bytes64], kits: &[Bytes64]) -> Vec<[u8; 32]> {
+    let vouch = OperatorsStatement::vouch;
+    let members = members.iter().map(|bytes| vouch(Statement::VOUCHED, &bytes.0));
+    let kits = kits.iter().map(|bytes| vouch(KitStatement::VOUCHED, &bytes.0));
+    members.chain(kits).collect()
+}
+
+impl Change {
+    fn read(file: &Path) -> Result<Self, Failure> {
+        let text = kit::read(file)?;
+        serde_json::from_str(&text).map_err(|error| Failure::at(file, error))
+    }
+
+    fn write(&self, file: &Path) -> Result<(), Failure> {
+        let text = serde_json::to_string_pretty(self).map_err(Failure::local)?;
+        target::replace(file, text.as_bytes())
+    }
+
+    /// Renders the operator change for review. Fails if the statement to be signed differs from the
+    /// members and kits shown.
+    fn check(&self) -> Result<String, Failure> {
+        let bytes = &self.statement.0;
+        let read: OperatorsStatement = trust::decode(bytes).map_err(Failure::local)?;
+        let mut listed = vouched(&self.members, &self.recovery_kits);
+        let mut signed_for = read.vouched.clone();
+        listed.sort_unstable();
+        signed_for.sort_unstable();
+        if listed != signed_for {
+            return Err(Failure::local(
+                "the members and recovery kits in this file are not the ones in its statement: do not \
+                 sign it",
+            ));
+        }
+        let signed = |key: &[u8; 32]| {
+            let by = |one: &Bytes64| OperatorPublic(*key).verify(OPERATORS, bytes, &one.0).is_ok();
+            let mark = if self.signatures.iter().any(by) { "signed" } else { "-" };
+            format!("{} {mark}", hex::encode(key))
+        };
+        let keys = |operators: &Operators| -> String {
+            let lines: Vec<_> = operators.keys.iter().map(signed).collect();
+            format!(
+                "{} of {} must sign\n  {}",
+                operators.threshold,
+                operators.keys.len(),
+                lines.join("\n  ")
+            )
+        };
+        let member = |bytes: &Bytes64| -> Result<String, Failure> {
+            let member: Statement = trust::decode(&bytes.0).map_err(Failure::local)?;
+            Ok(format!("{} {} {}", member.node, member.name, member.fingerprint()))
+        };
+        let members = self.members.iter().map(member).collect::<Result<Vec<_>, _>>()?;
+        Ok(format!(
+            "change {} of the operators of {}\nbefore: {}\nafter: {}\nconfirmed members\n  {}\n\
+             confirmed recovery kits: {}",
+            read.number,
+            read.lineage,
+            keys(&read.before),
+            keys(&read.after),
+            members.join("\n  "),
+            self.recovery_kits.len()
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operators_are_listed_in_one_column() {
+        let all = ClusterOperators {
+            lineage_id: "00".repeat(16),
+            number: 0,
+            operators: vec![Bytes64(vec![1; 32]), Bytes64(vec![2; 32])],
+            threshold: 1,
+            members: Vec::new(),
+            recovery_kits: Vec::new(),
+        };
+        let text = shown(&all).to_string();
+        let column = |key: &str| text.lines().find_map(|line| line.find(key));
+        let (first, second) = (column(&"01".repeat(32)), column(&"02".repeat(32)));
+        assert!(first.is_some(), "{text}");
+        assert_eq!(first, second, "{text}");
+    }
+}

@@ -1,0 +1,214 @@
+//! The status of the cluster as text, for `status` and `cluster status`.
+
+pub(crate) mod attention;
+
+use wire::{
+    BackupStatus, ClusterStatus, FormatWait, FormatWaitReason, Installation, InstallationGrant,
+    Kek, NodeStatus, RecoveryKitStatus, Succession, Survives,
+};
+
+use crate::display::output::{count, facts, or_dash, rows};
+use crate::display::page::{Page, Table};
+use crate::{admin::kek, admin::node, display::remains};
+
+/// Renders the cluster status: a summary, a table of nodes, and any problems that need attention.
+pub(crate) fn describe(cluster: &ClusterStatus) -> Page {
+    summary(cluster)
+        .and(nodes(&cluster.nodes))
+        .and(attention::lines(cluster).join("\n"))
+        .and(
+            attention::without_zone(&cluster.nodes)
+                .map(|note| facts([("note:", note)]))
+                .unwrap_or_default(),
+        )
+        .and_detail(kek::earlier_epochs(cluster))
+}
+
+fn summary(cluster: &ClusterStatus) -> Page {
+    let kek = &cluster.kek;
+    let mut all = vec![
+        ("cluster", cluster.cluster_id.clone()),
+        ("lineage", cluster.lineage_id.clone()),
+        ("leader", or_dash(cluster.leader.map(|leader| leader_name(leader, cluster)))),
+        ("term", cluster.term.to_string()),
+        ("commit index", cluster.commit_index.to_string()),
+        ("format", format(cluster)),
+        (
+            "kek",
+            format!(
+                "epoch {} {}, in {} in {}, {} of {} under it",
+                kek.epoch,
+                kek.state,
+                count(kek.copies, "slot"),
+                count(kek.sites, "zone"),
+                kek.rewrapped,
+                count(kek.total, "blob"),
+            ),
+        ),
+        ("kek age", age(kek, cluster)),
+        ("recovery kits", kits(&cluster.recovery_kits)),
+        ("survives", survives(cluster.survives)),
+    ];
+    all.extend(
+        cluster
+            .audit_copies
+            .map(|copies| ("audit log", format!("complete on {}", count(copies, "node")))),
+    );
+    all.extend(cluster.age.map(|age| ("last heard from a leader", format!("{age} ago"))));
+    all.extend(cluster.succession.as_ref().map(|before| ("succession", succession(before))));
+    let backups = cluster.backups.as_ref().map(|known| backups(known, cluster));
+    all.push(("backup", backups.unwrap_or_else(|| "none is scheduled".to_owned())));
+    all.push(("founded", founded(cluster.installation.as_ref())));
+    all.extend(cluster.last_destruction.as_ref().map(|last| {
+        ("last destruction", format!("{}, {}", last.at, remains::describe(&last.remains)))
+    }));
+    facts(all)
+}
+
+/// Formats the leader as `id (name)`. Scripts rely on the id coming first.
+fn leader_name(leader: wire::NodeId, cluster: &ClusterStatus) -> String {
+    match cluster.nodes.iter().find(|node| node.id == leader) {
+        Some(node) => format!("{leader} ({})", node.name),
+        None => leader.to_string(),
+    }
+}
+
+/// Formats how many node and zone failures the cluster can tolerate.
+pub(crate) fn survives(survives: Survives) -> String {
+    format!("{}, {}", count(survives.nodes, "node"), count(survives.zones, "zone"))
+}
+
+fn nodes(nodes: &[NodeStatus]) -> Table {
+    let table = rows(
+        [
+            "NODE", "NAME", "ADDRESS", "ZONE", "ROLE", "PHASE", "HSM", "APPLIED", "LAG", "DISK",
+            "START",
+        ],
+        nodes.iter().map(|node| {
+            let hsm = node.hsm.as_ref().map(|hsm| match &hsm.reason {
+                Some(reason) => format!("{} {} ({reason})", hsm.kind, hsm.state),
+                None => format!("{} {} {}", hsm.kind, hsm.state, hsm.profile),
+            });
+            let role = or_dash(node.role);
+            [
+                node.id.to_string(),
+                node.name.clone(),
+                node.address.clone(),
+                or_dash(node.zone.clone()),
+                if node.cordoned { format!("{role} (cordoned)") } else { role },
+                or_dash(node.phase),
+                or_dash(hsm),
+                or_dash(node.applied_index),
+                or_dash(node.lag),
+                or_dash(node.storage.map(|storage| {
+                    format!("{}, {} MiB free", storage.state, storage.free_bytes >> 20)
+                })),
+                or_dash(node.recovery.as_ref().map(|recovery| recovery.path)),
+            ]
+        }),
+    );
+    table.spare(["HSM", "START", "APPLIED", "DISK", "LAG", "ADDRESS"])
+}
+
+fn succession(before: &Succession) -> String {
+    let Succession { cause, from_cluster_id, from_index, at, keys, rotated, .. } = before;
+    let how_far = match before.rotated_at {
+        Some(at) => format!("automatic rotation finished at {at}"),
+        None => format!("{rotated} of {} rotated", count(*keys, "key")),
+    };
+    format!("{cause} from {from_cluster_id} up to index {from_index} at {at}, {how_far}")
+}
+
+/// Describes how the cluster was bootstrapped, and any steps left for an operator after an
+/// automatic bootstrap.
+fn founded(installation: Option<&Installation>) -> String {
+    let Some(installation) = installation else { return "by an operator".to_owned() };
+    let mut lines = vec![match &installation.grant {
+        Some(InstallationGrant { expires_at: Some(at), uses }) => {
+            format!(
+                "by its nodes; expected members join without approval until {at} ({uses} joined)"
+            )
+        }
+        Some(InstallationGrant { expires_at: None, uses }) => {
+            format!("by its nodes; expected members join without approval ({uses} joined)")
+        }
+        None => "by its nodes; every new member needs an approval".to_owned(),
+    }];
+    if installation.operator_key_made {
+        lines.push(
+            "THE FOUNDING NODE MADE THE OPERATOR KEY: anyone with the shared secret can sign for \
+             restore and recover. Replace the key with `strongroom init`"
+                .to_owned(),
+        );
+    }
+    if installation.first_token_waits {
+        lines.push("the first token is unused: `strongroom init` prints it".to_owned());
+    }
+    lines.join("\n")
+}
+
+fn backups(backups: &BackupStatus, cluster: &ClusterStatus) -> String {
+    let name = |id| node::list(&[id], cluster);
+    let mut text = match (backups.last_verified_at, backups.node, backups.index) {
+        (Some(at), Some(node), Some(index)) => {
+            format!("the newest was verified at {at}, up to index {index}, on {}", name(node))
+        }
+        _ => "none yet".to_owned(),
+    };
+    if let Some(node) = backups.running {
+        text = format!("{text}; {} is making one", name(node));
+    }
+    if let Some(failure) = &backups.failure {
+        text = format!("{text}; the last attempt failed: {failure}");
+    }
+    text
+}
+
+/// Summarizes the recovery kits. Without one, losing every HSM means losing every key.
+fn kits(kits: &[RecoveryKitStatus]) -> String {
+    let kit = |kit: &RecoveryKitStatus| {
+        let RecoveryKitStatus { name, threshold, shares, escrowed, .. } = kit;
+        let state = if *escrowed { "" } else { ", active epoch not wrapped to it yet" };
+        format!("{name} ({threshold} of {shares}{state})")
+    };
+    let kits: Vec<String> = kits.iter().map(kit).collect();
+    if kits.is_empty() { "none".to_owned() } else { kits.join(", ") }
+}
+
+/// Describes when the active KEK was created, when it is due for rotation, and how many keys it has
+/// wrapped.
+fn age(kek: &Kek, cluster: &ClusterStatus) -> String {
+    let rotates = match kek.rotates_at {
+        Some(at) => format!("rotates at {at}"),
+        None => "rotates on demand".to_owned(),
+    };
+    let absent = match kek.absent.as_slice() {
+        [] => String::new(),
+        absent => format!(", not yet in the slots of {}", node::list(absent, cluster)),
+    };
+    let (made_at, wraps) = (or_dash(kek.made_at), count(kek.wraps.unwrap_or(0), "wrap"));
+    format!("made at {made_at}, {rotates}, {wraps}{absent}")
+}
+
+/// Describes the current state format version, and the members that are blocking an upgrade to the
+/// next one.
+fn format(cluster: &ClusterStatus) -> String {
+    let Some(switch) = &cluster.format_switch else { return cluster.format.to_string() };
+    let most = |node| {
+        let found = cluster.nodes.iter().find(|known| known.id == node);
+        or_dash(found.and_then(|known| known.format_max))
+    };
+    let wait = |wait: &FormatWait| {
+        let node = node::list(&[wait.node], cluster);
+        if wait.reason == FormatWaitReason::ReadsOlder {
+            format!("{node}, which reads formats up to {}", most(wait.node))
+        } else {
+            format!("{node}, which does not answer")
+        }
+    };
+    let waits: Vec<String> = switch.waits_for.iter().map(wait).collect();
+    match waits.as_slice() {
+        [] => format!("{}, switches to {} now", cluster.format, switch.to),
+        waits => format!("{}; {} waits for {}", cluster.format, switch.to, waits.join("; ")),
+    }
+}

@@ -1,0 +1,106 @@
+//! The `cluster remove` and `cluster evict` commands, which permanently remove a node.
+
+use clap::Args;
+use client::Client;
+use wire::NodeId;
+
+use crate::Failure;
+use crate::admin::node::{NodeArgument, described};
+use crate::display::output::{confirm, notice};
+
+#[derive(Args, Debug)]
+pub struct Remove {
+    /// The name or the id of the node
+    node: NodeArgument,
+    /// Remove the node even if the cluster could then tolerate no further failure
+    #[arg(long)]
+    force: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+}
+
+#[derive(Args, Debug)]
+pub struct Evict {
+    /// The name or the id of the node
+    node: NodeArgument,
+    /// The HSM of the node is, or may be, lost or stolen
+    #[arg(long)]
+    hsm_lost: bool,
+    /// Remove the node even if the remaining voters cannot serve requests
+    #[arg(long)]
+    force: bool,
+    /// Do not ask for confirmation
+    #[arg(long, short)]
+    yes: bool,
+}
+
+/// Advice printed after a removal, because a node sees the credentials of all requests that it
+/// handles or forwards.
+const SEEN_TOKENS: &str = "if others had access to this node, replace the bearer tokens that were used since it \
+                           joined, because it may have seen them: `strongroom token list`";
+
+impl Evict {
+    pub(crate) async fn run(self, client: &Client) -> Result<(), Failure> {
+        let Self { node, hsm_lost, force, yes } = self;
+        if !hsm_lost {
+            return Remove { node, force, yes }.run(client).await;
+        }
+        let Member { id, name, .. } = find(client, &node).await?;
+        confirm(
+            &format!("Remove {name} and rotate the encryption keys that its HSM could open?"),
+            yes,
+        )?;
+        client.evict_lost(id, force).await?;
+        tell_seen_tokens(client, id).await;
+        notice(
+            "asymmetric, MAC, imported and deterministic keys are exposed too, but are not rotated: \
+             `strongroom status` lists them for their owners",
+        );
+        notice(format!("removed {name}; `cluster exposed {id}` lists what its HSM can open"));
+        Ok(())
+    }
+}
+
+impl Remove {
+    pub(crate) async fn run(self, client: &Client) -> Result<(), Failure> {
+        let Member { id, name, admits } = find(client, &self.node).await?;
+        confirm(&format!("Remove {name} permanently?"), self.yes)?;
+        client.remove_node(id, self.force).await?;
+        tell_seen_tokens(client, id).await;
+        if admits {
+            notice(
+                "every new member now needs an approval, so that the removed node cannot return by \
+                 itself; `strongroom init --renew-grant` on a member admits expected members again",
+            );
+        }
+        notice(format!("removed {name}"));
+        Ok(())
+    }
+}
+
+struct Member {
+    id: NodeId,
+    /// A description of the node for prompts and messages.
+    name: String,
+    /// Whether the cluster currently admits expected nodes without approval.
+    admits: bool,
+}
+
+async fn find(client: &Client, node: &NodeArgument) -> Result<Member, Failure> {
+    let status = client.cluster().await?;
+    let id = node.among(&status)?;
+    let known = status.nodes.iter().find(|member| member.id == id);
+    let name = known.map_or_else(|| format!("node {id}"), described);
+    let admits = status.installation.is_some_and(|installation| installation.grant.is_some());
+    Ok(Member { id, name, admits })
+}
+
+/// Lists the tokens that the removed node may have seen. Errors are ignored, because the removal
+/// has already succeeded.
+async fn tell_seen_tokens(client: &Client, node: NodeId) {
+    notice(SEEN_TOKENS);
+    for token in client.tokens_seen_by(node).await.into_iter().flat_map(|seen| seen.tokens) {
+        notice(format!("  used since, by the audit log: {} ({})", token.id, token.name));
+    }
+}

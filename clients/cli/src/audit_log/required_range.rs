@@ -1,0 +1,80 @@
+//! Checks that an audit export contains the expected range of leaves.
+//!
+//! An export that is truncated at either end, with its header adjusted, still verifies. To detect
+//! that, the auditor must state which range they expect.
+
+use std::ops::Range;
+
+use clap::Args;
+
+use crate::Failure;
+
+#[derive(Args, Debug)]
+pub(super) struct Extent {
+    /// Require every unpruned leaf that the export's checkpoint covers
+    #[arg(long)]
+    whole: bool,
+    /// Require the leaves starting at this one; without --to, up to the checkpoint
+    #[arg(long, value_name = "LEAF")]
+    from: Option<u64>,
+    /// Require the leaves up to this one; without --from, starting at the oldest unpruned leaf
+    #[arg(long, value_name = "LEAF")]
+    to: Option<u64>,
+}
+
+impl Extent {
+    /// Fails if `exported` lacks a required leaf. `kept` is the unpruned range: from the last prune
+    /// point recorded in the export to the size of the checkpoint.
+    pub(super) fn check(&self, exported: Range<u64>, kept: Range<u64>) -> Result<(), Failure> {
+        if !self.whole && self.from.or(self.to).is_none() {
+            return Ok(());
+        }
+        if let Some((from, to)) = self.from.zip(self.to).filter(|(from, to)| from > to) {
+            return Err(Failure::local(format_args!(
+                "`--from` {from} must not be after `--to` {to}"
+            )));
+        }
+        let Range { start, end } = exported;
+        let (first, last) = (self.from.unwrap_or(kept.start), self.to.unwrap_or(kept.end - 1));
+        let Some(missing) = [first, last.min(end)].into_iter().find(|it| !exported.contains(it))
+        else {
+            return Ok(());
+        };
+        Err(Failure::local(format_args!(
+            "leaf {missing} is missing: the export has only the leaves {start} to {newest} of {size}",
+            newest = end - 1,
+            size = kept.end,
+        )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_export_has_the_leaves_that_are_demanded() {
+        for (exported, kept, from, to, missing) in [
+            (0..100, 0..100, None, None, None),
+            (0..90, 0..100, None, None, Some(90)),
+            (10..100, 0..100, None, None, Some(0)),
+            (10..100, 10..100, None, None, None),
+            (8..100, 10..100, None, None, None),
+            (11..100, 10..100, None, None, Some(10)),
+            (10..90, 0..100, Some(10), Some(89), None),
+            (10..90, 0..100, Some(20), Some(30), None),
+            (10..90, 0..100, Some(10), None, Some(90)),
+            (10..90, 0..100, Some(9), Some(89), Some(9)),
+            (10..90, 0..100, Some(5), Some(5), Some(5)),
+            (0..100, 0..100, None, Some(u64::MAX), Some(100)),
+            (0..100, 0..100, Some(200), None, Some(200)),
+        ] {
+            let case = format!("{exported:?} of {kept:?}, from {from:?} to {to:?}");
+            let refusal = Extent { whole: true, from, to }.check(exported, kept).err();
+            let named = refusal.map(|why| why.to_string().split(' ').nth(1).unwrap().parse());
+            assert_eq!(named, missing.map(Ok::<u64, _>), "{case}");
+        }
+        let reversed = Extent { whole: false, from: Some(20), to: Some(10) }.check(0..90, 0..90);
+        assert_eq!(reversed.unwrap_err().to_string(), "`--from` 20 must not be after `--to` 10");
+    }
+}

@@ -1,0 +1,109 @@
+//! Outputs a binary result: as raw bytes to the `--out` file, or as part of the formatted response
+//! on stdout.
+
+use std::fs::File;
+use std::io::Write;
+use std::os::fd::AsFd;
+use std::path::PathBuf;
+
+use clap::{Args, ValueHint};
+use serde::Serialize;
+use wire::SecretBase64;
+
+use crate::display::output::{facts, notice};
+use crate::display::page::Page;
+use crate::display::target::Target;
+use crate::{Failure, Format, Global};
+
+#[derive(Args, Debug)]
+pub(crate) struct Out {
+    /// Write the bytes to this file, and print nothing; `-` for stdout
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    out: Option<PathBuf>,
+    /// Replace an existing file
+    #[arg(long, short, requires = "out")]
+    force: bool,
+}
+
+/// The destination of a binary result. It is opened before the request, so that a bad path does not
+/// waste a cryptographic operation.
+pub(crate) struct Delivery(Option<Target>);
+
+impl Out {
+    pub(crate) fn for_anybody(&self) -> Result<Delivery, Failure> {
+        self.open(0o666)
+    }
+
+    pub(crate) fn for_the_owner(&self) -> Result<Delivery, Failure> {
+        self.open(0o600)
+    }
+
+    fn open(&self, mode: u32) -> Result<Delivery, Failure> {
+        let target =
+            self.out.as_ref().map(|out| Target::open(out, mode, self.force)).transpose()?;
+        if target.as_ref().is_some_and(Target::is_terminal) {
+            return Err(Failure::local(
+                "raw bytes cannot go to a terminal: omit --out to see base64",
+            ));
+        }
+        Ok(Delivery(target))
+    }
+}
+
+impl Delivery {
+    /// Writes `bytes` if `--out` was given. Otherwise prints the response, using `page` for the
+    /// table format.
+    pub(crate) fn deliver(
+        self,
+        global: &Global,
+        bytes: &[u8],
+        answer: &impl Serialize,
+        page: impl Into<Page>,
+    ) -> Result<(), Failure> {
+        match self.0 {
+            Some(mut target) => {
+                target.write_all(bytes).and_then(|()| target.finish()).map_err(Failure::local)
+            }
+            None => {
+                if matches!(global.format, Format::Table) && stdout_is_file() {
+                    notice(
+                        "warning: the output file gets a table; for the bytes alone, use `--out FILE` or `--out -`",
+                    );
+                }
+                global.show(answer, |_| page)
+            }
+        }
+    }
+
+    /// Like `deliver`, for a secret. The table shows the secret first, labeled `name`.
+    pub(crate) fn deliver_secret(
+        self,
+        global: &Global,
+        (name, secret): (&str, Option<&SecretBase64>),
+        answer: &impl Serialize,
+        rest: Vec<(&str, String)>,
+    ) -> Result<(), Failure> {
+        let secret =
+            secret.ok_or_else(|| Failure::local(format_args!("the response has no {name}")))?;
+        let shown = self.0.is_none().then(|| (name, secret.to_base64().to_string()));
+        let page = facts(shown.into_iter().chain(rest));
+        secret.expose(|bytes| self.deliver(global, bytes, answer, page))
+    }
+}
+
+/// Scripts parse the table from pipes, but `sign FILE > FILE.sig` is almost always meant to get the bytes.
+fn stdout_is_file() -> bool {
+    let stdout = std::io::stdout().as_fd().try_clone_to_owned().map(File::from);
+    stdout.and_then(|file| file.metadata()).is_ok_and(|metadata| metadata.is_file())
+}
+
+/// Appends the key name and version to a list of output fields.
+pub(crate) fn made_by<'a>(
+    told: impl Into<Vec<(&'a str, String)>>,
+    key: &str,
+    version: u32,
+) -> Vec<(&'a str, String)> {
+    let mut told = told.into();
+    told.extend([("key", key.to_owned()), ("version", version.to_string())]);
+    told
+}

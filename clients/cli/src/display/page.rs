@@ -1,0 +1,139 @@
+//! Lays out human-readable output: name-value lists, tables and text.
+//!
+//! On a terminal, tables are fitted to its width. Otherwise a script may be reading, so no column
+//! is dropped and nothing is wrapped.
+
+mod layout;
+mod table;
+
+use std::fmt;
+
+pub(crate) use self::layout::Room;
+pub(crate) use self::table::{Table, rows};
+use crate::display::printable;
+
+/// A command's text output: a sequence of sections separated by blank lines.
+#[derive(Debug, Default)]
+pub struct Page(Vec<Part>);
+
+#[derive(Debug)]
+struct Part {
+    content: Content,
+    /// Whether this section is shown only with `-o wide`.
+    detail: bool,
+}
+
+#[derive(Debug)]
+enum Content {
+    Text(String),
+    Facts(Vec<(String, String)>),
+    Table(Table),
+}
+
+/// Creates a page of name-value pairs, one per line.
+pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> Page {
+    let facts = facts.into_iter().map(|(name, value)| (name.to_owned(), value));
+    Page::of(Content::Facts(facts.collect()))
+}
+
+/// The fields that identify an object, for `-o name`.
+const IDENTITIES: [&str; 3] = ["name", "id", "kit"];
+/// The field that `-o name` prefers over a name: a new token's secret, which is shown only once.
+const SECRET: &str = "token";
+
+impl Page {
+    fn of(content: Content) -> Self {
+        Self(vec![Part { content, detail: false }])
+    }
+
+    /// Appends the sections of `next`.
+    #[must_use]
+    pub fn and(mut self, next: impl Into<Self>) -> Self {
+        self.0.extend(next.into().0);
+        self
+    }
+
+    /// Appends sections that are shown only with `-o wide`.
+    #[must_use]
+    pub(crate) fn and_detail(mut self, next: impl Into<Self>) -> Self {
+        let details = next.into().0.into_iter().map(|part| Part { detail: true, ..part });
+        self.0.extend(details);
+        self
+    }
+
+    /// Returns the output for `-o name`: one identifier per line, usable as a command argument.
+    /// Returns `None` if the page has no named objects.
+    pub(crate) fn names(&self) -> Option<String> {
+        self.0.iter().find_map(|part| match &part.content {
+            Content::Table(table) => Some(table.names()),
+            Content::Facts(facts) => {
+                let is_named = |name: &str| IDENTITIES.contains(&name);
+                let secret = facts.iter().find(|(name, _)| name == SECRET);
+                let named = secret.or_else(|| facts.iter().find(|(name, _)| is_named(name)));
+                named.map(|(_, value)| printable::line(value).into_owned())
+            }
+            Content::Text(_) => None,
+        })
+    }
+
+    pub(crate) fn in_room(&self, room: Room) -> String {
+        let shown = self.0.iter().filter(|part| room.wide || !part.detail);
+        let text = |part: &Part| match &part.content {
+            Content::Text(text) => printable::lines(text).into_owned(),
+            Content::Facts(facts) => table::facts(facts, room),
+            Content::Table(table) => table.in_room(room),
+        };
+        let texts: Vec<String> = shown.map(text).filter(|text| !text.is_empty()).collect();
+        texts.join("\n\n")
+    }
+}
+
+impl From<String> for Page {
+    fn from(text: String) -> Self {
+        Self::of(Content::Text(text))
+    }
+}
+
+impl From<&str> for Page {
+    fn from(text: &str) -> Self {
+        text.to_owned().into()
+    }
+}
+
+impl From<Table> for Page {
+    fn from(table: Table) -> Self {
+        Self::of(Content::Table(table))
+    }
+}
+
+/// Renders the page without a width limit, as for a pipe.
+impl fmt::Display for Page {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.in_room(Room::default()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_is_what_other_commands_take() {
+        let key = facts([("name", "a".to_owned()), ("id", "1".to_owned())]);
+        assert_eq!(key.names().unwrap(), "a");
+        let token = facts([("id", "1".to_owned()), ("token", "sr.1.x".to_owned())]);
+        assert_eq!(token.names().unwrap(), "sr.1.x", "it is shown once");
+        let keys = [["a", "x"], ["b", "y"]].map(|key| key.map(str::to_owned));
+        let keys = Page::from(rows(["NAME", "STATE"], keys));
+        assert_eq!(keys.names().unwrap(), "a\nb");
+        assert_eq!(facts([("rewrap_rate", "1".to_owned())]).names(), None);
+        assert_eq!(Page::from("done").names(), None);
+    }
+
+    #[test]
+    fn details_are_for_whoever_asks() {
+        let page = Page::from("head").and_detail("detail");
+        assert_eq!(page.to_string(), "head");
+        assert_eq!(page.in_room(Room { wide: true, width: None }), "head\n\ndetail");
+    }
+}

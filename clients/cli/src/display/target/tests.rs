@@ -1,0 +1,211 @@
+use std::os::unix::fs::{FileTypeExt, PermissionsExt, symlink};
+
+use rustix::fs::{CWD, FileType, Mode, makedev, mknodat};
+
+use super::*;
+
+fn names(directory: &Path) -> Vec<String> {
+    let entries = fs::read_dir(directory).unwrap();
+    let mut names: Vec<String> =
+        entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    names.sort();
+    names
+}
+
+fn write(name: &Path, force: bool, text: &str) -> io::Result<()> {
+    let taken = if force { Taken::IsReplaced } else { Taken::StaysWithoutForce };
+    let mut target = Target::at(name, 0o600, taken)?;
+    target.write_all(text.as_bytes())?;
+    target.finish()
+}
+
+#[test]
+fn a_file_appears_complete_or_not_at_all() {
+    let directory = tempfile::tempdir().unwrap();
+    let name = directory.path().join("plain");
+    let mut target = Target::at(&name, 0o600, Taken::StaysWithoutForce).unwrap();
+    target.write_all(b"half").unwrap();
+    target.flush().unwrap();
+    assert!(!name.exists());
+    drop(target);
+    assert_eq!(names(directory.path()), Vec::<String>::new());
+
+    write(&name, false, "whole").unwrap();
+    assert_eq!(names(directory.path()), ["plain"]);
+    assert_eq!(fs::read(&name).unwrap(), b"whole");
+}
+
+#[test]
+fn a_file_is_replaced_only_with_force() {
+    let directory = tempfile::tempdir().unwrap();
+    let name = directory.path().join("plain");
+    let mut late = Target::at(&name, 0o600, Taken::StaysWithoutForce).unwrap();
+    late.write_all(b"late").unwrap();
+    fs::write(&name, b"first").unwrap();
+    assert!(write(&name, false, "other").is_err());
+    let refused = late.finish().unwrap_err().to_string();
+    assert!(refused.contains("plain: the file exists"), "it appeared in the meantime: {refused}");
+    assert_eq!(fs::read(&name).unwrap(), b"first");
+
+    write(&name, true, "second").unwrap();
+    assert_eq!(fs::read(&name).unwrap(), b"second");
+    assert_eq!(names(directory.path()), ["plain"]);
+}
+
+#[test]
+fn every_way_to_name_a_file_leaves_another_one_alone() {
+    for way in naming::WAYS {
+        let directory = tempfile::tempdir().unwrap();
+        let [made, taken, free] = ["made", "taken", "free"].map(|it| directory.path().join(it));
+        fs::write(&made, "made").unwrap();
+        fs::write(&taken, "taken").unwrap();
+        let refused = naming::by(&[way], &made, &taken).unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::AlreadyExists);
+        assert_eq!(fs::read(&taken).unwrap(), b"taken");
+        naming::by(&[way], &made, &free).unwrap();
+        assert_eq!(fs::read(&free).unwrap(), b"made");
+    }
+}
+
+const EPERM: i32 = 1;
+const EINVAL: i32 = 22;
+const ENOSPC: i32 = 28;
+
+fn fails<const WHY: i32>(_: &Path, _: &Path) -> io::Result<()> {
+    Err(io::Error::from_raw_os_error(WHY))
+}
+
+#[test]
+fn a_way_that_a_file_system_does_not_know_is_left_out() {
+    let directory = tempfile::tempdir().unwrap();
+    let [made, free] = ["made", "free"].map(|it| directory.path().join(it));
+    fs::write(&made, "made").unwrap();
+    let [.., last] = naming::WAYS;
+    naming::by(&[fails::<EINVAL>, fails::<EPERM>, last], &made, &free).unwrap();
+    assert_eq!(names(directory.path()), ["free"]);
+    let refused = naming::by(&[fails::<ENOSPC>, last], &free, &made).unwrap_err();
+    assert_eq!(refused.kind(), io::ErrorKind::StorageFull, "that is no reason to try another way");
+}
+
+#[test]
+fn a_pipe_is_written_and_stays() {
+    let directory = tempfile::tempdir().unwrap();
+    let pipe = directory.path().join("pipe");
+    mknodat(CWD, &pipe, FileType::Fifo, Mode::from(0o600), 0).unwrap();
+    for force in [false, true] {
+        let reader = {
+            let pipe = pipe.clone();
+            let reader = std::thread::Builder::new().name("reader".into());
+            reader.spawn(move || fs::read(pipe).unwrap()).unwrap()
+        };
+        write(&pipe, force, "through").unwrap();
+        assert_eq!(reader.join().unwrap(), b"through");
+        assert!(fs::metadata(&pipe).unwrap().file_type().is_fifo());
+    }
+    assert_eq!(names(directory.path()), ["pipe"]);
+}
+
+/// Needs permission to create device nodes, which root has outside of most containers.
+#[test]
+fn a_device_is_written_and_stays() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name);
+    let null =
+        mknodat(CWD, path("null"), FileType::CharacterDevice, Mode::from(0o600), makedev(1, 3));
+    // No driver can have this major number, so no real device is written.
+    let number = makedev(4095, 7);
+    let disk = mknodat(CWD, path("disk"), FileType::BlockDevice, Mode::from(0o600), number);
+    null.and(disk).expect("this test needs the right to create devices");
+    for force in [false, true] {
+        write(&path("null"), force, "gone").unwrap();
+        assert!(fs::metadata(path("null")).unwrap().file_type().is_char_device());
+    }
+    let refused = write(&path("disk"), false, "x").unwrap_err().to_string();
+    assert!(refused.contains("--force overwrites it"), "{refused}");
+    assert!(write(&path("disk"), true, "x").is_err(), "it is opened, and has no driver");
+    assert!(fs::metadata(path("disk")).unwrap().file_type().is_block_device());
+    assert_eq!(names(directory.path()), ["disk", "null"]);
+}
+
+#[test]
+fn links_are_followed() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name);
+    fs::create_dir(path("far")).unwrap();
+    symlink("far/file", path("link")).unwrap();
+    symlink("link", path("second")).unwrap();
+    write(&path("second"), false, "new").unwrap();
+    assert_eq!(fs::read(path("far/file")).unwrap(), b"new");
+    assert!(write(&path("link"), false, "other").is_err(), "there is a file behind it now");
+    write(&path("link"), true, "other").unwrap();
+    assert_eq!(fs::read(path("far/file")).unwrap(), b"other");
+    assert!(fs::symlink_metadata(path("link")).unwrap().is_symlink());
+    assert_eq!(names(&path("far")), ["file"]);
+
+    symlink("round", path("round")).unwrap();
+    assert!(write(&path("round"), true, "x").is_err());
+    symlink("/dev/stdout", path("log")).unwrap();
+    assert_eq!(path_kind::find(&path("log")).unwrap(), Place::Descriptor(1));
+}
+
+#[test]
+fn errors_name_the_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let taken = directory.path().join("taken");
+    fs::write(&taken, "").unwrap();
+    let told = |target: Result<Target, Failure>| target.err().unwrap().to_string();
+    assert!(
+        told(Target::open(&taken, 0o600, false))
+            .ends_with("taken: the file exists; --force replaces it")
+    );
+    assert!(told(Target::create(&taken, 0o600)).ends_with("taken: the file exists"));
+    for (name, why) in [("no/such", "No such file"), (".", "directory"), ("", "directory")] {
+        let name = directory.path().join(name);
+        let failure = Target::open(&name, 0o600, true).err().unwrap().to_string();
+        assert!(failure.contains(&*name.to_string_lossy()) && failure.contains(why), "{failure}");
+    }
+}
+
+#[test]
+fn the_longest_name_is_taken() {
+    let directory = tempfile::tempdir().unwrap();
+    let name = "n".repeat(255);
+    write(&directory.path().join(&name), false, "x").unwrap();
+    assert_eq!(names(directory.path()), [name]);
+}
+
+/// Covers a bind-mounted file and a file in an unwritable directory, which are both overwritten in
+/// place.
+#[test]
+fn a_file_that_can_not_be_replaced_gets_the_bytes() {
+    let directory = tempfile::tempdir().unwrap();
+    let [made, mounted] = ["made", "mounted"].map(|it| directory.path().join(it));
+    fs::write(&made, "made").unwrap();
+    fs::write(&mounted, "a longer text before").unwrap();
+    let inode = fs::metadata(&mounted).unwrap().ino();
+    fs::set_permissions(&made, fs::Permissions::from_mode(0o600)).unwrap();
+    naming::overwrite(&made, &mounted).unwrap();
+    assert_eq!(fs::read(&mounted).unwrap(), b"made");
+    let about = fs::metadata(&mounted).unwrap();
+    assert_eq!((about.ino(), about.mode() & 0o777), (inode, 0o600), "others may not read it now");
+
+    let file = OpenOptions::new().write(true).open(&mounted).unwrap();
+    let (writer, end) = (BufWriter::new(file), End::InPlace { emptied: false });
+    let mut target = Target { name: mounted.clone(), writer, end };
+    assert!(target.destroys(&about) && !target.destroys(&fs::metadata(&made).unwrap()));
+    assert_eq!(fs::read(&mounted).unwrap(), b"made", "nothing was written yet");
+    target.write_all(b"new").unwrap();
+    target.finish().unwrap();
+    assert_eq!(fs::read(&mounted).unwrap(), b"new");
+}
+
+#[test]
+fn the_only_whole_copy_stays() {
+    let directory = tempfile::tempdir().unwrap();
+    let name = directory.path().join("plain");
+    let (_, mut pending) = Pending::begin(&name, 0o600, Taken::IsReplaced).unwrap();
+    pending.is_kept = true;
+    let temporary = pending.temporary.clone();
+    drop(pending);
+    assert!(temporary.exists());
+}

@@ -1,0 +1,141 @@
+//! Adds troubleshooting tips to API errors. The server's messages do not mention CLI flags, the
+//! scope that was searched, or the cause of a denial.
+
+use client::{Error, Place};
+use model_types::Right;
+use wire::Code;
+
+use crate::{Failure, Global, access::jwt};
+
+pub(crate) const JWT: &str = "a JWT is refused if it has expired or is revoked, if its issuer, audience or key is \
+    unknown, if it is older than the issuer's --max-age (1h by default), or has more than 64 groups";
+pub(crate) const CERTIFICATE: &str = "a certificate is refused if it has expired or is revoked, if its chain does not lead to a \
+     root of an issuer, if its key usage is not for a client, or if it does not have exactly one \
+     name of the type in the issuer's --subject-from (uri by default)";
+const CHECK: &str = "an admin or auditor can see the reason with `strongroom issuer check`";
+
+/// API paths and fields that appear in server errors, each with the equivalent advice for the CLI.
+const PATHS: [(&str, &str); 5] = [
+    ("`audiences` needs", "add --audience, or --client-id"),
+    ("`options.secret` must", "a webhook needs --secret-file"),
+    ("/v1/cluster/bindings", "add --cluster"),
+    ("/v1/policies/schema", "`strongroom policy schema` lists the actions"),
+    ("/v1/tokens", "leave out --namespace, and unset STRONGROOM_NAMESPACE"),
+];
+
+/// Adds a generic tip to an error that has no command-specific one.
+pub(crate) fn general(failure: Failure, global: &Global) -> Failure {
+    failure.advised(|error| {
+        if error.code() == Some(Code::Unauthenticated) {
+            return credential(global);
+        }
+        let path = PATHS.iter().find(|(path, _)| detail(error).contains(path));
+        let path = path.filter(|_| error.code() == Some(Code::InvalidArgument));
+        path.map(|(_, tip)| (*tip).to_owned()).or_else(|| {
+            forbidden(
+                error,
+                Some(&format!("{} (see --namespace)", name(&Place::Namespace, global))),
+            )
+        })
+    })
+}
+
+/// Adds a tip that states which scope the command used. `flags` lists the options that select
+/// another scope.
+pub(crate) fn at(failure: Failure, place: &Place, flags: &str, global: &Global) -> Failure {
+    let place = name(place, global);
+    failure.advised(|error| {
+        if is_absent(error) {
+            return Some(format!("it was looked for {place} only: see {flags}"));
+        }
+        forbidden(error, Some(&format!("{place} (see {flags})")))
+    })
+}
+
+/// Returns whether the requested object was not found, as opposed to its enclosing namespace or
+/// key.
+pub(crate) fn is_absent(error: &Error) -> bool {
+    let is_place = ["the namespace ", "the key "].iter().any(|it| detail(error).starts_with(it));
+    error.code() == Some(Code::NotFound) && !is_place
+}
+
+/// Returns a tip for a permission error, or `None` for a 403 that explains itself, such as missing
+/// signatures.
+pub(crate) fn forbidden(error: &Error, place: Option<&str>) -> Option<String> {
+    let right = denied(error)?;
+    let place = place.filter(|_| !right.is_of_cluster());
+    let place = place.map(|place| format!("it was asked {place}. ")).unwrap_or_default();
+    let is_of_a_key = right.levels() == [model_types::Level::Key];
+    let only = if is_of_a_key && !right.outlasts_policy_only() {
+        ", and so does a key that is policy-only"
+    } else {
+        ""
+    };
+    let key = if is_of_a_key { " --key KEY" } else { "" };
+    Some(format!(
+        "{place}A `forbid` overrules a role{only}. An auditor or admin sees the cause with \
+         `strongroom explain {right}{key} --principal PRINCIPAL`; `strongroom whoami` shows yours"
+    ))
+}
+
+/// Extracts the missing permission from the message of a 403 error.
+fn denied(error: &Error) -> Option<Right> {
+    let (right, rest) = detail(error).strip_prefix('`')?.split_once('`')?;
+    let is_denied = error.code() == Some(Code::Forbidden) && rest.contains("policy that permits");
+    right.parse().ok().filter(|_| is_denied)
+}
+
+fn credential(global: &Global) -> Option<String> {
+    let causes = match global.token().ok()? {
+        Some(token) => jwt::claims(token.trim()).map(|_| JWT),
+        None => global.client_cert.as_ref().map(|_| CERTIFICATE),
+    };
+    causes.map(|causes| format!("{causes}; {CHECK}"))
+}
+
+fn name(place: &Place, global: &Global) -> String {
+    let namespace = global.namespace_name();
+    match place {
+        Place::Cluster => "at the cluster".to_owned(),
+        Place::Namespace => format!("in the namespace {namespace}"),
+        Place::Key(key) => format!("at the key {key} of the namespace {namespace}"),
+    }
+}
+
+fn detail(error: &Error) -> &str {
+    match error {
+        Error::Problem(problem) => problem.detail.as_deref().unwrap_or_default(),
+        Error::Unreachable { .. } | Error::Protocol { .. } | Error::Local(_) => "",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refusal(code: Code, detail: &str) -> Error {
+        wire::Problem::new(code).detail(detail).into()
+    }
+
+    #[test]
+    fn a_tip_names_only_causes_that_the_right_can_have() {
+        let tip = |right: &str| {
+            let detail = format!("`{right}` needs the role `user` or a policy that permits it");
+            forbidden(&refusal(Code::Forbidden, &detail), Some("here")).unwrap()
+        };
+        for (right, has_place, may_be_policy_only) in
+            [("decrypt", true, true), ("disable_key", true, false), ("put_issuer", false, false)]
+        {
+            assert_eq!(tip(right).contains("asked here"), has_place, "{right}");
+            assert_eq!(tip(right).contains("policy-only"), may_be_policy_only, "{right}");
+        }
+        let unsigned = refusal(Code::Forbidden, "`development` needs the signatures of 1");
+        assert_eq!(forbidden(&unsigned, None), None);
+    }
+
+    #[test]
+    fn a_missing_place_is_not_a_missing_thing() {
+        assert!(is_absent(&refusal(Code::NotFound, "the policy p does not exist")));
+        assert!(!is_absent(&refusal(Code::NotFound, "the key k does not exist")));
+    }
+}

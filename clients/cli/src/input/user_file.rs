@@ -1,0 +1,289 @@
+//! Reads small user-supplied files: key material, public keys, signatures and wrapped keys.
+
+use std::path::Path;
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+use clap::Args;
+use wire::{Bytes64, KeyFormat, SecretBase64};
+use zeroize::Zeroizing;
+
+use crate::display::output::notice;
+use crate::{Failure, input::source};
+
+const BEGIN: &[u8] = b"-----BEGIN ";
+
+/// The encoding of key material in a file. It is never guessed, because any text is also a valid
+/// HMAC key.
+#[derive(Args, Clone, Copy, Debug)]
+pub(crate) struct Written {
+    /// Decode the file as hexadecimal
+    #[arg(long, conflicts_with = "base64")]
+    hex: bool,
+    /// Decode the file as base64 or base64url
+    #[arg(long)]
+    base64: bool,
+    /// The secret is the text in the file: as UTF-8, without a byte-order mark or final line breaks
+    #[arg(long, conflicts_with_all = ["hex", "base64"])]
+    text: bool,
+}
+
+/// Secret bytes from a file.
+pub(crate) struct Material {
+    pub(crate) bytes: SecretBase64,
+    /// The key format, if the file's content identifies it.
+    pub(crate) format: Option<KeyFormat>,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum Unfit {
+    #[error(transparent)]
+    Refused(#[from] files::Refused),
+    #[error(transparent)]
+    Base64(#[from] wire::NotBase64),
+    #[error("it is not an even number of hexadecimal digits")]
+    Hex,
+    #[error("it is neither base64 nor base64url")]
+    AnyBase64,
+    #[error("its private key is not PKCS#8: convert it with `openssl pkey -in FILE -out PKCS8`")]
+    NotPkcs8,
+}
+
+impl Written {
+    /// Reads key material to wrap. PKCS#8 is not parsed, because the key may use an algorithm that
+    /// we do not support.
+    pub(crate) fn read(self, path: &Path) -> Result<Material, Failure> {
+        let material = self.material(read(path)?).map_err(|why| source::unread(path, why))?;
+        material.bytes.expose(|bytes| self.warn_about_text(bytes));
+        Ok(material)
+    }
+
+    /// Reads the file, decoding it only if `--hex`, `--base64` or `--text` was given.
+    pub(crate) fn read_bytes(self, path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
+        self.decode(read(path)?).map_err(|why| source::unread(path, why))
+    }
+
+    /// Whether the user has named an encoding.
+    pub(crate) fn is_explicit(self) -> bool {
+        self.hex || self.base64 || self.text
+    }
+
+    /// Warns if bytes that are used unchanged were probably meant to be decoded.
+    pub(crate) fn warn_about_text(self, bytes: &[u8]) {
+        if let Some(warning) = text_warning(bytes).filter(|_| !self.is_explicit()) {
+            notice(format!("warning: {warning}"));
+        }
+        if self.text && (!bytes.is_ascii() || bytes.trim_ascii() != bytes) {
+            notice(
+                "warning: the text has non-ASCII characters or surrounding white space, which are \
+                 part of the secret",
+            );
+        }
+    }
+
+    fn material(self, bytes: Zeroizing<Vec<u8>>) -> Result<Material, Unfit> {
+        if self.is_explicit() || !is_pem(&as_utf8(&bytes)) {
+            return Ok(Material { bytes: self.decode(bytes)?.into(), format: None });
+        }
+        let pem = files::pem::private_key(&bytes)?;
+        let body = pem.strip_prefix("-----BEGIN PRIVATE KEY-----").ok_or(Unfit::NotPkcs8)?;
+        let body = joined(body.split('-').next().unwrap_or_default());
+        if body.is_empty() {
+            return Err(files::Refused::Empty.into());
+        }
+        Ok(Material { bytes: SecretBase64::parse(&body)?, format: Some(KeyFormat::Pkcs8) })
+    }
+
+    fn decode(self, bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<Vec<u8>>, Unfit> {
+        if !self.is_explicit() {
+            return Ok(bytes);
+        }
+        let text = files::decode_text(&bytes).ok_or(files::Refused::NotText)?;
+        let bytes = if self.hex {
+            // OpenSSL separates bytes with colons, and .NET with hyphens.
+            let mut digits = joined(&text);
+            digits.retain(|it| !matches!(it, ':' | '-'));
+            let digits = digits.strip_prefix("0x").unwrap_or(&digits);
+            let mut bytes = Zeroizing::new(vec![0; digits.len() / 2]);
+            hex::decode_to_slice(digits, &mut bytes).map_err(|_| Unfit::Hex)?;
+            bytes
+        } else if self.base64 {
+            let digits = joined(&text);
+            let engine =
+                if digits.contains(['-', '_']) { URL_SAFE_NO_PAD } else { STANDARD_NO_PAD };
+            let mut bytes = Zeroizing::new(Vec::new());
+            engine
+                .decode_vec(digits.trim_end_matches('='), &mut bytes)
+                .map_err(|_| Unfit::AnyBase64)?;
+            bytes
+        } else {
+            text.trim_end_matches(['\r', '\n']).as_bytes().to_vec().into()
+        };
+        if bytes.is_empty() { Err(files::Refused::Empty.into()) } else { Ok(bytes) }
+    }
+}
+
+fn text_warning(bytes: &[u8]) -> Option<String> {
+    let is_printable = |it: char| !it.is_control() || it.is_ascii_whitespace();
+    let text = files::decode_text(bytes).filter(|text| text.chars().all(is_printable))?;
+    let extras = [
+        (!bytes.ends_with(text.as_bytes()), "its UTF-16 encoding"),
+        (
+            matches!(bytes, [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]),
+            "its byte-order mark",
+        ),
+        (text.ends_with(['\r', '\n']), "its final line break"),
+    ];
+    let extras: Vec<_> =
+        extras.iter().filter(|(is_present, _)| *is_present).map(|it| it.1).collect();
+    let including = if extras.is_empty() {
+        String::new()
+    } else {
+        format!(", including {}", extras.join(" and "))
+    };
+    Some(format!(
+        "the file is text, and is taken byte for byte{including}; --text takes only the text, and \
+         --hex and --base64 decode it"
+    ))
+}
+
+/// Converts text to UTF-8 without a byte-order mark. Binary input is returned unchanged.
+fn as_utf8(bytes: &[u8]) -> Zeroizing<Vec<u8>> {
+    files::decode_text(bytes).as_ref().map_or(bytes, |text| text.as_bytes()).to_vec().into()
+}
+
+/// Reads a non-secret value that is raw, base64, or the field `name` in saved command output.
+/// Detection is safe because cryptographic output is too long to look like text by chance.
+pub(crate) fn bytes(path: &Path, name: &str) -> Result<Bytes64, Failure> {
+    Ok(decode_bytes(&read(path)?, name))
+}
+
+/// Like [`bytes`], for a file that has been read.
+pub(crate) fn decode_bytes(bytes: &[u8], name: &str) -> Bytes64 {
+    let printed = files::decode_text(bytes).and_then(|text| printed(&text, name));
+    as_meant(printed.as_ref().map_or(bytes, String::as_bytes))
+}
+
+/// Reads a public key in binary, PEM or base64 form.
+pub(crate) fn public_key(path: &Path) -> Result<Bytes64, Failure> {
+    let bytes = read(path)?;
+    let text = as_utf8(&bytes);
+    let decode = || -> Result<_, Unfit> {
+        if is_pem(&text) {
+            return Ok(Bytes64::parse(&files::pem::public_key(&String::from_utf8_lossy(&text))?)?);
+        }
+        match files::ForeignFormat::detect(&text) {
+            Some(format) => Err(files::Refused::from(format).into()),
+            None => Ok(as_meant(&bytes)),
+        }
+    };
+    decode().map_err(|why| source::unread(path, why))
+}
+
+/// Reads the field `name` from saved command output, or else the file's whole text with whitespace
+/// removed.
+pub(crate) fn word(path: &Path, name: &str) -> Result<String, Failure> {
+    let text = files::text(read(path)?).map_err(|why| source::unread(path, why))?;
+    Ok(printed(&text, name).unwrap_or_else(|| joined(&text).to_string()))
+}
+
+/// Extracts the field `name` from a command's table or JSON output.
+fn printed(output: &str, name: &str) -> Option<String> {
+    if let Ok(answer) = serde_json::from_str::<serde_json::Value>(output) {
+        return answer[name].as_str().or(answer.as_str()).map(str::to_owned);
+    }
+    let value = output.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.map(|value| value.trim().to_owned())
+}
+
+pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
+    let bytes = files::read(source::named(path)).map_err(Failure::unread)?;
+    if bytes.is_empty() { Err(source::unread(path, files::Refused::Empty)) } else { Ok(bytes) }
+}
+
+fn as_meant(bytes: &[u8]) -> Bytes64 {
+    let text = files::decode_text(bytes);
+    text.and_then(|text| Bytes64::parse(&joined(&text)).ok())
+        .unwrap_or_else(|| bytes.to_vec().into())
+}
+
+pub(crate) fn is_pem(bytes: &[u8]) -> bool {
+    bytes.windows(BEGIN.len()).any(|window| window == BEGIN)
+}
+
+fn joined(text: &str) -> Zeroizing<String> {
+    // Reserve the full size up front: reallocation would leave copies of the secret in memory.
+    let mut joined = Zeroizing::new(String::with_capacity(text.len()));
+    joined.extend(text.split_whitespace());
+    joined
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const RAW: Written = Written { hex: false, base64: false, text: false };
+    const HEX: Written = Written { hex: true, ..RAW };
+    const BASE64: Written = Written { base64: true, ..RAW };
+
+    fn decoded(written: Written, file: &str) -> Result<Vec<u8>, Unfit> {
+        Ok(written.material(file.as_bytes().to_vec().into())?.bytes.expose(<[u8]>::to_vec))
+    }
+
+    #[test]
+    fn material_is_read_as_the_options_say() {
+        assert_eq!(decoded(RAW, "0102\n").unwrap(), b"0102\n");
+        assert_eq!(decoded(HEX, "\u{feff}01 02\r\nfF\r\n").unwrap(), [1, 2, 255]);
+        assert_eq!(decoded(BASE64, "AQ\nL/\n").unwrap(), [1, 2, 255]);
+        assert!(matches!(decoded(HEX, "012"), Err(Unfit::Hex)));
+        assert!(matches!(decoded(HEX, "\n"), Err(Unfit::Refused(files::Refused::Empty))));
+        assert_eq!(decoded(BASE64, "AQL_AQ").unwrap(), [1, 2, 255, 1]);
+        assert_eq!(decoded(HEX, "0x01:02-ff").unwrap(), [1, 2, 255]);
+    }
+
+    #[test]
+    fn what_an_editor_adds_to_a_secret_is_named_or_removed() {
+        for (file, extra) in [
+            ("pé\r\n".as_bytes(), "final line break"),
+            ("\u{feff}pé".as_bytes(), "byte-order mark"),
+            (b"\xff\xfep\0\xe9\0\r\0\n\0", "UTF-16"),
+            (b"\0p\0\xe9", "UTF-16"),
+        ] {
+            assert!(text_warning(file).unwrap().contains(extra), "{extra}");
+            assert_eq!(*RAW.decode(file.to_vec().into()).unwrap(), file);
+            let text = Written { text: true, ..RAW }.decode(file.to_vec().into());
+            assert_eq!(*text.unwrap(), "pé".as_bytes());
+        }
+        assert!(!text_warning(b"0102").unwrap().contains("including"));
+        assert_eq!(text_warning(&[1, 2]), None);
+    }
+
+    #[test]
+    fn a_private_key_in_pem_has_to_be_pkcs8() {
+        let pem =
+            |label| format!("mine\r\n-----BEGIN {label}-----\r\nAQL/\r\n-----END {label}-----\r\n");
+        assert_eq!(decoded(RAW, &pem("PRIVATE KEY")).unwrap(), [1, 2, 255]);
+        for (label, told) in [
+            ("RSA PRIVATE KEY", "openssl pkey"),
+            ("ENCRYPTED PRIVATE KEY", "is encrypted"),
+            ("PUBLIC KEY", "no private key"),
+        ] {
+            let refused = decoded(RAW, &pem(label)).unwrap_err().to_string();
+            assert!(refused.contains(told), "{refused}");
+        }
+    }
+
+    #[test]
+    fn what_a_command_printed_is_read_again() {
+        for output in ["mac      AQL/\r\nkey      mac\r\n", r#"{"key": "k", "mac": "AQL/"}"#] {
+            assert_eq!(printed(output, "mac").as_deref(), Some("AQL/"), "{output}");
+        }
+        assert_eq!((printed("macAQL/", "mac"), printed("1234", "mac")), (None, None));
+    }
+
+    #[test]
+    fn public_bytes_may_be_in_base64() {
+        assert_eq!(as_meant(b"AQL/\r\n").0, [1, 2, 255]);
+        assert_eq!(as_meant(&[1, 2, 255]).0, [1, 2, 255]);
+    }
+}

@@ -1,0 +1,11 @@
+//! Commands that perform cryptographic operations.
+
+pub(crate) mod agreement;
+pub(crate) mod batches;
+pub(crate) mod ciphertext;
+pub(crate) mod file;
+pub(crate) mod jwt_sign;
+pub(crate) mod random;
+pub(crate) mod reencrypt_files;
+pub(crate) mod signing;
+pub(crate) mod wrapping;

@@ -1,0 +1,189 @@
+//! The `reencrypt` and `data-key` commands, which work on base64 API ciphertexts.
+//!
+//! Files written by `encrypt` use a different format (docs/reference/file-format.md) and are
+//! rewritten in place by a separate module.
+
+use std::path::Path;
+
+use clap::Args;
+use client::{Client, Error};
+use crypto::stream;
+use serde::Serialize;
+use wire::{Bytes64, Ciphertext, DataKeyRequest, Problem, Reencrypt as Item};
+
+use crate::display::output::{facts, warn_if_compromised};
+use crate::display::target::STANDARD;
+use crate::operations::batches::batches;
+use crate::operations::reencrypt_files::{self, Reencrypt};
+use crate::{Failure, Global, input::source};
+
+/// The maximum number of failed line numbers listed in an error.
+const NAMED_MAX: usize = 10;
+
+#[derive(Args, Debug)]
+pub struct DataKey {
+    /// The name of the key to encrypt the data key under
+    #[arg(long, short)]
+    key: String,
+    /// The length of the data key: 128, 192, 256 or 512
+    #[arg(long, default_value_t = 256)]
+    bits: u32,
+    /// Additional authenticated data; decrypting the data key needs the same text
+    #[arg(long, default_value = "")]
+    aad: String,
+    /// Print the encrypted data key only
+    #[arg(long)]
+    wrapped_only: bool,
+}
+
+pub(crate) async fn data_key(data_key: DataKey, global: &Global) -> Result<(), Failure> {
+    let DataKey { key, bits, aad, wrapped_only } = data_key;
+    let request = DataKeyRequest { bits, aad: aad.into_bytes().into(), wrapped_only };
+    let made = global.client()?.data_key(&key, &request).await?;
+    global.show(&made, |made| {
+        let plaintext = made.plaintext.as_ref();
+        let plaintext = plaintext.map(|key| ("plaintext", key.to_base64().to_string()));
+        let others = [
+            ("ciphertext", made.ciphertext.to_string()),
+            ("key", made.key.clone()),
+            ("version", made.version.to_string()),
+        ];
+        facts(plaintext.into_iter().chain(others))
+    })
+}
+
+/// The JSON output of `reencrypt`, in the same shape as the API's batch response.
+#[derive(Serialize)]
+struct Reencrypted {
+    results: Vec<Ciphertext>,
+}
+
+pub(crate) async fn reencrypt(reencrypt: Reencrypt, global: &Global) -> Result<(), Failure> {
+    match (reencrypt.list(), &reencrypt.key) {
+        (None, _) => reencrypt_files::run(reencrypt, global).await,
+        (Some(list), Some(key)) => print_anew(&reencrypt, key, &read(list)?, global).await,
+        (Some(list), None) => {
+            read(list)?;
+            Err(Failure::local("base64 ciphertexts, one per line, need --key"))
+        }
+    }
+}
+
+/// Prints either every new ciphertext, in the order of the old ones, or none.
+async fn print_anew(
+    reencrypt: &Reencrypt,
+    key: &str,
+    lines: &[(usize, Bytes64)],
+    global: &Global,
+) -> Result<(), Failure> {
+    let client = global.client()?;
+    let mut made = Vec::with_capacity(lines.len());
+    let mut failed = Vec::new();
+    let overhead = 2 * reencrypt.aad_length();
+    for batch in batches(lines, |(_, ciphertext)| ciphertext.0.len() * 4 / 3 + overhead) {
+        for ((line, _), result) in batch.iter().zip(reencrypt.send(&client, key, batch).await?) {
+            match result {
+                Ok(ciphertext) => made.push(ciphertext),
+                Err(problem) => failed.push((*line, problem)),
+            }
+        }
+    }
+    if let Some(problem) = refusal(failed) {
+        return Err(Error::from(problem).into());
+    }
+    warn_if_compromised(made.iter().any(|made| made.compromised), key);
+    // Output a list even for one line, so that scripts always see the same shape.
+    global.show(&Reencrypted { results: made }, |made| {
+        made.results.iter().map(|made| made.ciphertext.to_string()).collect::<Vec<_>>().join("\n")
+    })
+}
+
+/// Reads one base64 ciphertext per line, and returns each with its line number.
+fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, Failure> {
+    let path = source::named(list);
+    let bytes = files::read(path).map_err(Failure::unread)?;
+    if bytes.starts_with(stream::MAGIC) {
+        let why = "files written by `strongroom encrypt` are rewritten in place: name the file instead \
+             of piping it";
+        return Err(Failure::at(path, why));
+    }
+    let text = files::text(bytes).map_err(|why| Failure::unread(why.at(path)))?;
+    let parse = |(line, entry): (usize, &str)| {
+        let tip =
+            if entry.starts_with(['{', '[']) { "\ntip: JSON lines need --pointer" } else { "" };
+        let wrong = |why| Failure::local(format_args!("{}:{line}: {why}{tip}", path.display()));
+        Bytes64::parse(entry).map(|ciphertext| (line, ciphertext)).map_err(wrong)
+    };
+    let lines = files::entries(&text).map(parse).collect::<Result<Vec<_>, _>>()?;
+    if lines.is_empty() {
+        return Err(Failure::unread(files::Refused::Empty.at(path)));
+    }
+    Ok(lines)
+}
+
+impl Reencrypt {
+    /// Returns the path of the ciphertext list to read, or `None` if the arguments ask to rewrite
+    /// files in place.
+    fn list(&self) -> Option<&Path> {
+        match &self.paths[..] {
+            _ if self.dry_run || !self.pointers.is_empty() => None,
+            [] => Some(Path::new(STANDARD)),
+            [path] if path.as_os_str() == STANDARD || !reencrypt_files::takes(path) => Some(path),
+            _ => None,
+        }
+    }
+
+    fn aad_length(&self) -> usize {
+        self.aad.len() + self.to_aad.as_ref().map_or(0, String::len)
+    }
+
+    async fn send(
+        &self,
+        client: &Client,
+        key: &str,
+        batch: &[(usize, Bytes64)],
+    ) -> Result<Vec<Result<Ciphertext, Problem>>, Failure> {
+        let bytes = |text: &String| Bytes64(text.clone().into_bytes());
+        let item = |(_, ciphertext): &(usize, Bytes64)| Item {
+            ciphertext: ciphertext.clone(),
+            aad: bytes(&self.aad),
+            to_key: self.to_key.clone(),
+            to_aad: self.to_aad.as_ref().map(bytes),
+            accept_compromised: self.accept_compromised,
+        };
+        Ok(client.reencrypt_batch(key, batch.iter().map(item).collect()).await?)
+    }
+}
+
+/// Returns the error of the first failed line, extended with the numbers of the failed lines.
+fn refusal(failed: Vec<(usize, Problem)>) -> Option<Problem> {
+    let lines: Vec<_> = failed.iter().take(NAMED_MAX).map(|(line, _)| line.to_string()).collect();
+    let more = failed.len().saturating_sub(NAMED_MAX);
+    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+    let (_, first) = failed.into_iter().next()?;
+    let why = first.detail.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    Some(
+        first
+            .detail(format!("nothing is printed, because of line {}{more}{why}", lines.join(", "))),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use wire::Code;
+
+    use super::*;
+
+    #[test]
+    fn a_refusal_names_the_lines() {
+        let failed = |lines: std::ops::Range<usize>| {
+            lines.map(|line| (line, Problem::new(Code::CryptographicFailure))).collect()
+        };
+        assert!(refusal(Vec::new()).is_none());
+        let one = refusal(failed(7..8)).unwrap();
+        assert_eq!(one.code, Code::CryptographicFailure);
+        assert!(one.to_string().contains("line 7"), "{one}");
+        let many = refusal(failed(1..13)).unwrap().to_string();
+        assert!(many.contains("9, 10 and 2 more"), "{many}");
+    }
+}

@@ -1,0 +1,30 @@
+//! `random`: random bytes from the leader.
+
+use clap::Args;
+
+use crate::display::output::{print, write};
+use crate::{Failure, Format, Global};
+
+#[derive(Args, Debug)]
+pub struct Random {
+    /// The number of bytes, 1 to 65536
+    #[arg(default_value_t = 32)]
+    bytes: u32,
+    /// Print hexadecimal instead of base64
+    #[arg(long, conflicts_with = "raw")]
+    hex: bool,
+    /// Write the raw bytes
+    #[arg(long)]
+    raw: bool,
+}
+
+pub(crate) async fn run(random: Random, global: &Global) -> Result<(), Failure> {
+    let answer = global.client()?.random(random.bytes).await?;
+    if random.raw {
+        return answer.random.expose(write);
+    }
+    if random.hex && !matches!(global.format, Format::Json | Format::Yaml) {
+        return print(&answer.random.expose(|bytes| hex::encode(bytes)));
+    }
+    global.show(&answer, |answer| answer.random.to_base64().to_string())
+}

@@ -1,0 +1,128 @@
+//! `reencrypt PATH...`: re-encrypts files under their key's primary version, or under another key.
+//!
+//! No progress is saved. Each ciphertext identifies its key and version, so a rerun skips completed
+//! work. Files are replaced atomically, and a failure in one file does not stop the others.
+
+mod classifier;
+mod cluster;
+mod envelopes;
+mod lines;
+mod options;
+mod pointer;
+mod replacement;
+mod report;
+mod state;
+#[cfg(test)]
+mod tests;
+mod walk;
+
+use std::fs;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use indicatif::{ProgressBar, ProgressStyle};
+use tokio::runtime::Handle;
+use tokio::signal::unix::{SignalKind, signal};
+
+use self::classifier::Routes;
+use self::cluster::{Cluster, Remote};
+pub(crate) use self::options::Reencrypt;
+use self::report::Report;
+use self::state::Campaign;
+use crate::display::output::{count, notice};
+use crate::display::target::STANDARD;
+use crate::{Failure, Global};
+
+/// Returns whether `path` is a directory or an encrypted file. Never reads from a pipe.
+pub(crate) fn takes(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|about| {
+        about.is_dir()
+            || (about.is_file() && walk::open(path).is_ok_and(|(_, is_envelope)| is_envelope))
+    })
+}
+
+pub(crate) async fn run(mut options: Reencrypt, global: &Global) -> Result<(), Failure> {
+    check(&options)?;
+    options.pointers.sort();
+    options.pointers.dedup();
+    let cluster = Remote { client: global.client()?, runtime: Handle::current() };
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::local)?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(Failure::local)?;
+    let interrupted = Arc::new(AtomicBool::new(false));
+    let seen = interrupted.clone();
+    let mut work =
+        tokio::task::spawn_blocking(move || conduct(&options, &cluster, &seen, spinner()));
+    let ended = loop {
+        tokio::select! {
+            ended = &mut work => break ended,
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+        // Let the worker finish up the current file, so that its progress is not lost.
+        interrupted.store(true, Ordering::Relaxed);
+    };
+    let (report, outcome) = ended.map_err(Failure::local)??;
+    global.show(&report, Report::page)?;
+    if report.skipped_for_pointer > 0 {
+        let files = count(report.skipped_for_pointer, "file");
+        notice(format!("warning: skipped {files} of JSON lines: use --pointer to include them"));
+    }
+    outcome
+}
+
+fn check(options: &Reencrypt) -> Result<(), Failure> {
+    let Reencrypt { key, to_key, to_aad, paths, .. } = options;
+    if to_aad.is_some() && (key.is_none() || to_key.is_none() || key == to_key) {
+        return Err(Failure::local(
+            "for files, --to-aad needs --key and another --to-key: a ciphertext does not show its aad, so a \
+             second run could not tell what is done",
+        ));
+    }
+    for path in paths {
+        if path.as_os_str() == STANDARD {
+            return Err(Failure::local("stdin cannot be rewritten: specify files or directories"));
+        }
+        let about = fs::metadata(path).map_err(|error| Failure::at(path, error))?;
+        if !about.is_dir() && !about.is_file() {
+            return Err(Failure::at(path, "it is neither a file nor a directory"));
+        }
+    }
+    Ok(())
+}
+
+/// Runs the re-encryption and returns its report and outcome. The outer error means that it could
+/// not start.
+fn conduct(
+    options: &Reencrypt,
+    cluster: &dyn Cluster,
+    interrupted: &AtomicBool,
+    bar: ProgressBar,
+) -> Result<(Report, Result<(), Failure>), Failure> {
+    let mut campaign = Campaign {
+        options,
+        cluster,
+        interrupted,
+        routes: Routes::new(cluster, options.key.as_deref(), options.to_key.as_deref())?,
+        waiting: Vec::new(),
+        pointed: None,
+        halt: None,
+        report: Report::new(options.dry_run),
+        bar,
+    };
+    for path in &options.paths {
+        campaign.walk(path);
+    }
+    campaign.rewrite_waiting();
+    campaign.bar.finish_and_clear();
+    campaign.report.complete = !campaign.is_stopped();
+    let outcome = campaign.outcome();
+    Ok((campaign.report, outcome))
+}
+
+/// Creates a spinner, drawn on stderr if that is a terminal. It shows no total, because that would
+/// need a second directory walk.
+fn spinner() -> ProgressBar {
+    let style = ProgressStyle::with_template("{spinner} {bytes} {binary_bytes_per_sec} {wide_msg}");
+    ProgressBar::new_spinner().with_style(style.expect("the template is well-formed"))
+}

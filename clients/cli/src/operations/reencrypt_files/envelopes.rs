@@ -1,0 +1,231 @@
+//! Re-encrypts files written by `strongroom encrypt`.
+//!
+//! Normally only the header changes, and the data key never leaves the cluster. If the data key may
+//! be exposed, the file gets a new one. The plaintext is then piped between two threads and never
+//! written to disk.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use crypto::SecretBytes;
+use crypto::stream::{self, StreamError, StreamHeader};
+use wire::{Decrypt, Encrypt, Reencrypt};
+
+use super::replacement::{self, Replacement};
+use super::report::Why;
+use super::state::{Campaign, Envelope};
+use crate::operations::batches::batches;
+
+/// The maximum number of files per batch. It is small because an interruption wastes the batch's
+/// new data keys.
+const WAITING_MAX: usize = 64;
+const DATA_KEY_BYTES: usize = 32;
+
+/// A file's current data key and its replacement.
+struct DataKeys {
+    old: SecretBytes,
+    new: SecretBytes,
+}
+
+impl Campaign<'_> {
+    pub(super) fn take_envelope(&mut self, path: &Path, mut file: File) -> Result<(), Why> {
+        let about = file.metadata().map_err(Why::local)?;
+        let identity = (about.dev(), about.ino());
+        if self.waiting.iter().any(|waiting| waiting.identity == identity) {
+            return Ok(());
+        }
+        let header = StreamHeader::read(&mut file).map_err(Why::local)?;
+        let wrapped = header.wrapped_key().to_vec();
+        // A file whose header was rewrapped kept its data key, which anyone with the previous key
+        // version can know.
+        let is_exposed = self.options.makes_data_keys() && header.was_moved();
+        match self.judge(&wrapped, is_exposed)? {
+            None => {}
+            Some(old) if self.options.dry_run => self.report.leave(old, 1),
+            Some(old) => {
+                self.waiting.push(Envelope { path: path.to_path_buf(), identity, wrapped, old });
+            }
+        }
+        if self.waiting.len() == WAITING_MAX {
+            self.rewrite_waiting();
+        }
+        Ok(())
+    }
+
+    pub(super) fn rewrite_waiting(&mut self) {
+        let mut waiting = std::mem::take(&mut self.waiting);
+        waiting.sort_by(|one, other| one.old.key.cmp(&other.old.key));
+        let aad_length =
+            self.options.aad.len().max(self.options.to_aad.as_ref().map_or(0, String::len));
+        for of_one_key in waiting.chunk_by(|one, other| one.old.key == other.old.key) {
+            for batch in batches(of_one_key, |it| (it.wrapped.len() + aad_length) * 4 / 3) {
+                if self.options.makes_data_keys() {
+                    let opened = self.open_data_keys(batch);
+                    self.rewrite_opened(opened);
+                } else {
+                    self.move_headers(batch);
+                }
+            }
+        }
+    }
+
+    fn move_headers(&mut self, batch: &[Envelope]) {
+        let item = |envelope: &Envelope| Reencrypt {
+            ciphertext: envelope.wrapped.clone().into(),
+            aad: self.aad(),
+            to_key: self.options.to_key.clone(),
+            to_aad: self.to_aad(),
+            accept_compromised: false,
+        };
+        let items = batch.iter().map(item).collect();
+        let results = self.ask(batch.len(), |cluster| cluster.reencrypt(&batch[0].old.key, items));
+        for (envelope, wrapped) in batch.iter().zip(results) {
+            self.tell_progress(&envelope.path);
+            let moved = wrapped.map(|wrapped| self.move_header(envelope, &wrapped.ciphertext.0));
+            self.account_for(envelope, moved);
+        }
+    }
+
+    /// Writes a copy of the file with a new header. An in-place update is not possible: the header
+    /// grows, and the write would not be atomic.
+    fn move_header(&self, envelope: &Envelope, wrapped: &[u8]) -> Result<(), StreamError> {
+        let (header, mut source, mut replacement) = self.begin(envelope)?;
+        replacement.writer.write_all(&header.moved(wrapped)?)?;
+        io::copy(&mut source, &mut replacement.writer)?;
+        Ok(replacement.finish()?)
+    }
+
+    fn open_data_keys<'e>(&mut self, batch: &'e [Envelope]) -> Vec<(&'e Envelope, DataKeys)> {
+        let item = |envelope: &Envelope| Decrypt {
+            ciphertext: envelope.wrapped.clone().into(),
+            aad: self.aad(),
+            accept_compromised: self.options.accept_compromised,
+            ..Decrypt::default()
+        };
+        let items = batch.iter().map(item).collect();
+        let results = self.ask(batch.len(), |cluster| cluster.decrypt(&batch[0].old.key, items));
+        let mut opened = Vec::new();
+        for (envelope, result) in batch.iter().zip(results) {
+            let keys = result.and_then(|old| {
+                let old = SecretBytes::from_zeroizing(old.plaintext.into_zeroizing());
+                Ok(DataKeys { old, new: SecretBytes::random(DATA_KEY_BYTES).map_err(Why::local)? })
+            });
+            match keys {
+                Ok(keys) => opened.push((envelope, keys)),
+                Err(why) => self.give_up(envelope, why),
+            }
+        }
+        opened
+    }
+
+    /// Re-encrypts files with new data keys. The keys are generated locally and encrypted by the
+    /// cluster, because the `data-key` endpoint has no batch form.
+    fn rewrite_opened(&mut self, opened: Vec<(&Envelope, DataKeys)>) {
+        let Some((first, _)) = opened.first() else { return };
+        let key = self.options.to_key.as_deref().unwrap_or(&first.old.key);
+        let item = |(_, keys): &(&Envelope, DataKeys)| Encrypt {
+            plaintext: keys.new.expose(<[u8]>::to_vec).into(),
+            aad: self.to_aad().unwrap_or_else(|| self.aad()),
+            scheme: None,
+            version: None,
+        };
+        let items = opened.iter().map(item).collect();
+        let results = self.ask(opened.len(), |cluster| cluster.encrypt(key, items));
+        for ((envelope, keys), wrapped) in opened.into_iter().zip(results) {
+            self.tell_progress(&envelope.path);
+            let rewritten =
+                wrapped.map(|wrapped| self.rewrite(envelope, &keys, &wrapped.ciphertext.0));
+            self.account_for(envelope, rewritten);
+        }
+    }
+
+    /// Adds one file's outcome to the report. The outer result is from the API call, the inner one
+    /// from rewriting the file.
+    fn account_for(&mut self, envelope: &Envelope, outcome: Result<Result<(), StreamError>, Why>) {
+        match outcome {
+            Ok(Ok(())) => {
+                self.report.reencrypted += 1;
+                self.report.rewritten_files += 1;
+            }
+            Ok(Err(_)) if self.interrupted.load(Ordering::Relaxed) => {
+                self.give_up(envelope, Why::Stopped);
+            }
+            Ok(Err(error)) => self.give_up(envelope, Why::local(error)),
+            Err(why) => self.give_up(envelope, why),
+        }
+    }
+
+    /// Opens the file and returns its header, a reader for the rest, and the temporary file that
+    /// will replace it.
+    fn begin(
+        &self,
+        envelope: &Envelope,
+    ) -> Result<(StreamHeader, impl io::Read + Send, Replacement), StreamError> {
+        let file = File::open(&envelope.path)?;
+        let before = file.metadata()?;
+        let mut source =
+            Interruptible { source: self.bar.wrap_read(file), interrupted: self.interrupted };
+        let header = StreamHeader::read(&mut source)?;
+        if header.wrapped_key() != envelope.wrapped {
+            return Err(replacement::changed().into());
+        }
+        Ok((header, source, Replacement::begin(&envelope.path, before)?))
+    }
+
+    fn rewrite(
+        &self,
+        envelope: &Envelope,
+        keys: &DataKeys,
+        wrapped: &[u8],
+    ) -> Result<(), StreamError> {
+        let (header, mut source, mut replacement) = self.begin(envelope)?;
+        let (mut plaintext, mut into_pipe) = io::pipe()?;
+        thread::scope(|scope| {
+            let decrypting = thread::Builder::new()
+                .name("decrypt".to_owned())
+                .spawn_scoped(scope, move || {
+                    stream::decrypt(&header, &keys.old, &mut source, &mut into_pipe, |_| ())
+                })?;
+            let encrypted = stream::encrypt(
+                &keys.new,
+                wrapped,
+                &mut plaintext,
+                &mut replacement.writer,
+                |_| (),
+            );
+            // Close the pipe, so that the decrypting thread does not block forever after a failed
+            // write.
+            drop(plaintext);
+            // To the encrypting side, a decryption failure looks like an early end of file, so
+            // check both results.
+            let decrypted =
+                decrypting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            encrypted.and(decrypted)
+        })?;
+        Ok(replacement.finish()?)
+    }
+
+    fn give_up(&mut self, envelope: &Envelope, why: Why) {
+        self.report.leave(envelope.old.clone(), 1);
+        self.report.fail(&envelope.path, None, why);
+    }
+}
+
+struct Interruptible<'a, R> {
+    source: R,
+    interrupted: &'a AtomicBool,
+}
+
+impl<R: io::Read> io::Read for Interruptible<'_, R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.interrupted.load(Ordering::Relaxed) {
+            // Avoid `ErrorKind::Interrupted`, which callers of `read` retry.
+            return Err(io::Error::other("interrupted"));
+        }
+        self.source.read(buffer)
+    }
+}

@@ -1,0 +1,134 @@
+//! The state of a re-encryption run, and its handling of API errors.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use client::Error;
+use indicatif::ProgressBar;
+use wire::{Bytes64, Code};
+
+use super::classifier::{Old, Routes, Standing};
+use super::cluster::{Cluster, Results};
+use super::options::Reencrypt;
+use super::report::{Report, Why};
+use crate::Failure;
+
+pub(super) struct Campaign<'a> {
+    pub(super) options: &'a Reencrypt,
+    pub(super) cluster: &'a dyn Cluster,
+    pub(super) interrupted: &'a AtomicBool,
+    pub(super) routes: Routes,
+    /// Encrypted files queued for the next batch request.
+    pub(super) waiting: Vec<Envelope>,
+    /// For each `--pointer`, whether it has matched a value in any line. `None` until a line is
+    /// read.
+    pub(super) pointed: Option<Vec<bool>>,
+    /// The fatal API error that stopped the run, if any.
+    pub(super) halt: Option<Error>,
+    pub(super) report: Report,
+    pub(super) bar: ProgressBar,
+}
+
+pub(super) struct Envelope {
+    pub(super) path: PathBuf,
+    /// The file's device and inode numbers.
+    pub(super) identity: (u64, u64),
+    pub(super) wrapped: Vec<u8>,
+    pub(super) old: Old,
+}
+
+impl Campaign<'_> {
+    pub(super) fn is_stopped(&self) -> bool {
+        self.halt.is_some() || self.interrupted.load(Ordering::Relaxed)
+    }
+
+    /// Returns the ciphertext's key version if it needs re-encryption; otherwise counts it in the
+    /// report. With `is_exposed`, it needs re-encryption even under its key's primary version.
+    pub(super) fn judge(
+        &mut self,
+        ciphertext: &[u8],
+        is_exposed: bool,
+    ) -> Result<Option<Old>, Why> {
+        if self.halt.is_some() {
+            return Err(Why::Stopped);
+        }
+        match self.routes.standing(self.cluster, ciphertext, is_exposed) {
+            Ok(Standing::Old(old)) => return Ok(Some(old)),
+            Ok(Standing::Current) => self.report.current += 1,
+            Ok(Standing::OfOtherKey) => self.report.other_keys += 1,
+            Ok(Standing::Foreign) => {
+                return Err(Why::local(
+                    "the ciphertext does not belong to a key in this cluster and namespace",
+                ));
+            }
+            Err(error) => {
+                self.halt = Some(error);
+                return Err(Why::Stopped);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Sends one batch. If the cluster rejects the batch, the run continues with other keys. An
+    /// error that would affect every later request stops the run.
+    pub(super) fn ask<T>(
+        &mut self,
+        items: usize,
+        send: impl FnOnce(&dyn Cluster) -> Result<Results<T>, Error>,
+    ) -> Vec<Result<T, Why>> {
+        let why = match (!self.is_stopped()).then(|| send(self.cluster)) {
+            None => Why::Stopped,
+            Some(Ok(results)) => {
+                let refused = |problem: wire::Problem| Why::Refused(problem.to_string());
+                return results.into_iter().map(|result| result.map_err(refused)).collect();
+            }
+            Some(Err(Error::Problem(problem)))
+                if problem.status < 500
+                    && ![Code::Unauthenticated, Code::RateLimited].contains(&problem.code) =>
+            {
+                Why::Refused(problem.to_string())
+            }
+            Some(Err(error)) => {
+                self.halt = Some(error);
+                Why::Stopped
+            }
+        };
+        (0..items).map(|_| Err(why.clone())).collect()
+    }
+
+    pub(super) fn aad(&self) -> Bytes64 {
+        self.options.aad.clone().into_bytes().into()
+    }
+
+    pub(super) fn to_aad(&self) -> Option<Bytes64> {
+        self.options.to_aad.clone().map(|aad| aad.into_bytes().into())
+    }
+
+    pub(super) fn tell_progress(&self, path: &Path) {
+        let path = path.to_string_lossy();
+        self.bar.set_message(format!(
+            "file {}: {}",
+            self.report.files,
+            crate::display::printable::line(&path)
+        ));
+    }
+
+    pub(super) fn outcome(&mut self) -> Result<(), Failure> {
+        if let Some(error) = self.halt.take() {
+            return Err(error.into());
+        }
+        if !self.report.complete {
+            return Err(Failure::local("interrupted: run the same command again to resume"));
+        }
+        self.report.outcome()?;
+        // Fail if a pointer never matched, so that a typo is not mistaken for a completed
+        // migration.
+        let mut pointed = self.options.pointers.iter().zip(self.pointed.iter().flatten());
+        match pointed.find(|(_, has_value)| !**has_value) {
+            Some((pointer, _)) => {
+                Err(Failure::local(format_args!("no line has a value at {pointer}")))
+            }
+            None => Ok(()),
+        }
+    }
+}

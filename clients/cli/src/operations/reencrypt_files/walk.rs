@@ -1,0 +1,98 @@
+//! Finds the files to re-encrypt: those given as arguments, and recognized files inside
+//! directories.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek};
+use std::path::{Path, PathBuf};
+
+use crypto::stream::MAGIC;
+
+use super::replacement;
+use super::report::Why;
+use super::state::Campaign;
+
+/// File extensions that are treated as JSON lines when walking a directory.
+const EXTENSIONS: [&str; 2] = ["jsonl", "ndjson"];
+
+/// Opens a regular file, and also returns whether `strongroom encrypt` wrote it.
+pub(super) fn open(path: &Path) -> io::Result<(File, bool)> {
+    let mut file = File::open(path)?;
+    let mut beginning = Vec::new();
+    (&file).take(MAGIC.len() as u64).read_to_end(&mut beginning)?;
+    file.rewind()?;
+    Ok((file, beginning == MAGIC))
+}
+
+impl Campaign<'_> {
+    /// Processes a file or directory tree. Follows `named` if it is a symlink, but no symlinks
+    /// inside it.
+    pub(super) fn walk(&mut self, named: &Path) {
+        let has_pointers = !self.options.pointers.is_empty();
+        if !named.is_dir() {
+            if !self.is_stopped() && !self.take(named, has_pointers) {
+                let why =
+                    "the file was not written by `strongroom encrypt`; JSON lines need --pointer";
+                self.report.fail(named, None, Why::local(why));
+            }
+            return;
+        }
+        let mut directories = vec![named.to_path_buf()];
+        while let Some(directory) = directories.pop() {
+            let entries = entries(&directory).unwrap_or_else(|error| {
+                self.report.fail(&directory, None, Why::local(error));
+                Vec::new()
+            });
+            for (path, kind) in entries {
+                if self.is_stopped() {
+                    return;
+                }
+                if kind.is_dir() {
+                    directories.push(path);
+                    continue;
+                }
+                let is_whole =
+                    kind.is_file() && !path.file_name().is_some_and(replacement::is_temporary);
+                let has_lines = is_named_as_lines(&path);
+                if !(is_whole && self.take(&path, has_lines && has_pointers)) {
+                    self.report.skipped_files += 1;
+                    self.report.skipped_for_pointer += u64::from(is_whole && has_lines);
+                }
+            }
+        }
+    }
+
+    /// Processes one file. Returns `false` if it is neither an encrypted file nor JSON lines.
+    fn take(&mut self, path: &Path, has_lines: bool) -> bool {
+        let taken = match open(path) {
+            Ok((_, false)) if !has_lines => return false,
+            Ok((file, is_envelope)) => {
+                self.report.files += 1;
+                self.tell_progress(path);
+                if is_envelope {
+                    self.take_envelope(path, file)
+                } else {
+                    self.take_lines(path, file)
+                }
+            }
+            Err(error) => Err(Why::local(error)),
+        };
+        if let Err(why) = taken {
+            self.report.fail(path, None, why);
+        }
+        true
+    }
+}
+
+fn is_named_as_lines(path: &Path) -> bool {
+    path.extension().is_some_and(|its| EXTENSIONS.iter().any(|it| its.eq_ignore_ascii_case(it)))
+}
+
+/// Reads the whole directory up front, because replacing files during iteration could list one
+/// twice.
+fn entries(directory: &Path) -> io::Result<Vec<(PathBuf, fs::FileType)>> {
+    let entry =
+        |entry: io::Result<fs::DirEntry>| entry.and_then(|it| Ok((it.path(), it.file_type()?)));
+    let mut entries = fs::read_dir(directory)?.map(entry).collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by(|(one, _), (other, _)| one.cmp(other));
+    Ok(entries)
+}

@@ -1,0 +1,338 @@
+//! `sign`, `verify`, `mac`, `verify-mac` and `hash`, for files and pipes of any size, in constant
+//! memory.
+//!
+//! A message that is too large for one request is hashed locally. Its signature is still that of
+//! the whole message, but its MAC is computed over the SHA-256 digest.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueHint};
+use client::Client;
+use serde::Serialize;
+use wire::{
+    Algorithm, Bytes64, Encoding, HashAlgorithm, HashRequest, MakeMac, PLAINTEXT_MAX, Scheme,
+    Verified, Word,
+};
+
+use crate::choice::one_of;
+use crate::display::binary::{Out, made_by};
+use crate::display::output::{facts, notice, or_dash, warn_if_compromised};
+use crate::display::target::STANDARD;
+use crate::input::message::{Input, Message};
+use crate::{Failure, Global, input::user_file};
+
+/// The maximum length of a base64 signature. An `ml-dsa-87` signature has 6,172 characters.
+const SIGNATURE_TEXT_MAX: usize = 8 << 10;
+
+#[derive(Args, Debug)]
+pub struct Sign {
+    #[command(flatten)]
+    signed: Signed,
+    /// The version that signs; default: the primary one
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<u32>,
+    #[command(flatten)]
+    out: Out,
+}
+
+#[derive(Args, Debug)]
+pub struct Verify {
+    #[command(flatten)]
+    signed: Signed,
+    /// The signature, as `sign` printed it
+    #[arg(
+        long,
+        value_name = "TEXT",
+        allow_hyphen_values = true,
+        required_unless_present = "signature_file"
+    )]
+    signature: Option<String>,
+    /// A file with the signature: its bytes, or as `sign` printed it
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "signature")]
+    signature_file: Option<PathBuf>,
+    #[command(flatten)]
+    tried: Tried,
+}
+
+/// Options shared by `sign` and `verify`.
+#[derive(Args, Debug)]
+struct Signed {
+    /// The name of the key
+    #[arg(long, short)]
+    key: String,
+    /// The signature scheme; the default depends on the algorithm. ed25519 and ml-dsa accept at
+    /// most 64 KiB
+    #[arg(long, value_parser = one_of!(Scheme, signs))]
+    scheme: Option<Scheme>,
+    /// The signature encoding; default: der for ECDSA, else raw
+    #[arg(long, value_parser = one_of!(Encoding))]
+    encoding: Option<Encoding>,
+    /// The context of the signature, for ml-dsa and ed25519ph
+    #[arg(long, value_name = "TEXT")]
+    context: Option<String>,
+    #[command(flatten)]
+    input: Input,
+}
+
+/// Options that select which key versions to verify with.
+#[derive(Args, Debug)]
+struct Tried {
+    /// Try only this version; default: every usable version, newest first
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<u32>,
+    /// Verify even if the key or the version is compromised
+    #[arg(long)]
+    accept_compromised: bool,
+}
+
+#[derive(Args, Debug)]
+pub struct Mac {
+    /// The name of the key
+    #[arg(long, short)]
+    key: String,
+    /// The version; default: the primary one
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<u32>,
+    #[command(flatten)]
+    input: Input,
+    #[command(flatten)]
+    out: Out,
+}
+
+#[derive(Args, Debug)]
+pub struct VerifyMac {
+    /// The name of the key
+    #[arg(long, short)]
+    key: String,
+    /// The MAC, as `mac` printed it
+    #[arg(long, value_name = "BASE64", value_parser = Bytes64::parse, required_unless_present = "mac_file")]
+    mac: Option<Bytes64>,
+    /// A file with the MAC: its bytes, or as `mac` printed it
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "mac")]
+    mac_file: Option<PathBuf>,
+    #[command(flatten)]
+    input: Input,
+    #[command(flatten)]
+    tried: Tried,
+}
+
+#[derive(Args, Debug)]
+pub struct Hash {
+    /// The hash function
+    #[arg(long, default_value = "sha-256", value_parser = one_of!(HashAlgorithm))]
+    algorithm: HashAlgorithm,
+    #[command(flatten)]
+    input: Input,
+}
+
+/// An API response, plus the field `of`, which states what a MAC covers: `message` or `sha-256`.
+#[derive(Serialize)]
+struct Of<'a, T> {
+    #[serde(flatten)]
+    answer: &'a T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    of: Option<&'static str>,
+}
+
+pub(crate) async fn sign(sign: Sign, global: &Global) -> Result<(), Failure> {
+    let Sign { signed, version, out } = sign;
+    let (client, delivery) = (global.client()?, out.for_anybody()?);
+    let item = signed.item(&client).await?.with_version(version);
+    let made = client.sign_with(&signed.key, &item).await?;
+    let bytes = if signed.encoding == Some(Encoding::Jws) {
+        made.signature.clone().into_bytes()
+    } else {
+        Bytes64::parse(&made.signature).map_err(Failure::local)?.0
+    };
+    let told = [("signature", made.signature.clone()), ("scheme", made.scheme.to_string())];
+    delivery.deliver(global, &bytes, &made, facts(made_by(told, &made.key, made.version)))
+}
+
+pub(crate) async fn verify(verify: Verify, global: &Global) -> Result<(), Failure> {
+    let Verify { signed, signature, signature_file, tried } = verify;
+    let signature = match beside(&signed.input, signature_file.as_deref())? {
+        Some(file) if signed.encoding == Some(Encoding::Jws) => user_file::word(file, "signature")?,
+        Some(file) => user_file::bytes(file, "signature")?.to_string(),
+        None => signature.unwrap_or_default(),
+    };
+    if signature.len() > SIGNATURE_TEXT_MAX {
+        let why = format_args!(
+            "no signature has more than {} KiB: is it the message?",
+            SIGNATURE_TEXT_MAX / 4 * 3 / 1024
+        );
+        return Err(Failure::local(why));
+    }
+    let client = global.client()?;
+    let wire::Sign { message, digest, scheme, encoding, context } = signed.item(&client).await?;
+    let Tried { version, accept_compromised } = tried;
+    let item = wire::Verify {
+        message,
+        digest,
+        signature,
+        scheme,
+        encoding,
+        context,
+        version,
+        accept_compromised,
+    };
+    verdict(global, "signature", &client.verify(&signed.key, &item).await?, None)
+}
+
+pub(crate) async fn mac(mac: Mac, global: &Global) -> Result<(), Failure> {
+    let Mac { key, version, input, out } = mac;
+    let (client, delivery) = (global.client()?, out.for_anybody()?);
+    let (message, of) = authenticated(&input)?;
+    let made = client.mac(&key, &MakeMac { message, version }).await?;
+    let told =
+        made_by([("mac", made.mac.to_string()), ("of", of.to_owned())], &made.key, made.version);
+    delivery.deliver(global, &made.mac.0, &Of { answer: &made, of: Some(of) }, facts(told))
+}
+
+pub(crate) async fn verify_mac(verify: VerifyMac, global: &Global) -> Result<(), Failure> {
+    let VerifyMac { key, mac, mac_file, input, tried: Tried { version, accept_compromised } } =
+        verify;
+    let mac = match beside(&input, mac_file.as_deref())? {
+        Some(file) => user_file::bytes(file, "mac")?,
+        None => mac.unwrap_or_default(),
+    };
+    let client = global.client()?;
+    let (message, of) = authenticated(&input)?;
+    let item = wire::VerifyMac { message, mac, version, accept_compromised };
+    verdict(global, "MAC", &client.verify_mac(&key, &item).await?, Some(of))
+}
+
+pub(crate) async fn hash(Hash { algorithm, input }: Hash, global: &Global) -> Result<(), Failure> {
+    let answer = match input.read()? {
+        Message::Whole(message) => {
+            global.client()?.hash(&HashRequest { message, algorithm: Some(algorithm) }).await?
+        }
+        Message::Large(large) => wire::Digest { digest: large.digest(algorithm)? },
+    };
+    global.show(&answer, |answer| hex::encode(&answer.digest))
+}
+
+impl Signed {
+    async fn item(&self, client: &Client) -> Result<wire::Sign, Failure> {
+        let item = wire::Sign {
+            scheme: self.scheme,
+            encoding: self.encoding,
+            context: self.context.clone().unwrap_or_default().into_bytes().into(),
+            ..wire::Sign::default()
+        };
+        let large = match self.input.read()? {
+            Message::Whole(message) => return Ok(wire::Sign { message: Some(message), ..item }),
+            Message::Large(large) => large,
+        };
+        let scheme = match self.scheme {
+            Some(scheme) => scheme,
+            None => default_scheme(&client.key(&self.key).await?, self.encoding)?,
+        };
+        let digest = large.digest(hash_of(scheme)?)?;
+        Ok(wire::Sign { digest: Some(digest), scheme: Some(scheme), ..item })
+    }
+}
+
+fn signs(scheme: Scheme) -> bool {
+    Algorithm::ALL.iter().any(|algorithm| algorithm.signing_schemes().contains(&scheme))
+}
+
+fn default_scheme(key: &wire::Key, encoding: Option<Encoding>) -> Result<Scheme, Failure> {
+    let wire::Key { name, algorithm, .. } = key;
+    let label = key.labels.get(Scheme::JWT_LABEL).filter(|_| encoding == Some(Encoding::Jws));
+    if let Some(scheme) = label.and_then(|name| Scheme::from_rsa_jws(name))
+        && matches!(algorithm, Word::Known(known) if known.signing_schemes().contains(&scheme))
+    {
+        return Ok(scheme);
+    }
+    match algorithm {
+        Word::Known(known) => known.signing_schemes().first().copied().ok_or_else(|| {
+            Failure::Unfit(format!("{name} does not sign: its algorithm is {algorithm}"))
+        }),
+        Word::Unknown(_) => Err(Failure::local(format_args!(
+            "this client does not know {algorithm}: specify --scheme"
+        ))),
+    }
+}
+
+/// Returns the hash function used to prehash a large message for `scheme`.
+fn hash_of(scheme: Scheme) -> Result<HashAlgorithm, Failure> {
+    scheme.digest().ok_or_else(|| {
+        if !signs(scheme) {
+            return Failure::local(format_args!("{scheme} is not a signature scheme"));
+        }
+        let tip = if scheme == Scheme::Ed25519 {
+            "with `--scheme ed25519ph` the same key takes any size; `sign` and `verify` both need it"
+        } else {
+            "sign a small file that has its digest, such as the output of `sha512sum`"
+        };
+        Failure::local(format_args!(
+            "{scheme} needs the whole message, and this one is longer than {} KiB\ntip: {tip}",
+            PLAINTEXT_MAX >> 10
+        ))
+    })
+}
+
+/// Returns the bytes to compute the MAC over, and a label for them: `message` or `sha-256`.
+fn authenticated(input: &Input) -> Result<(Bytes64, &'static str), Failure> {
+    match input.read()? {
+        Message::Whole(message) => Ok((message, "message")),
+        Message::Large(large) => {
+            let digest = large.digest(HashAlgorithm::Sha256)?;
+            let limit = PLAINTEXT_MAX >> 10;
+            notice(format!(
+                "the message is longer than {limit} KiB: the MAC is that of its SHA-256"
+            ));
+            Ok((digest, HashAlgorithm::Sha256.as_str()))
+        }
+    }
+}
+
+/// Returns the signature or MAC file, after checking that it and the message do not both come from
+/// stdin.
+fn beside<'a>(input: &Input, file: Option<&'a Path>) -> Result<Option<&'a Path>, Failure> {
+    if input.is_stdin() && file.is_some_and(|file| file.as_os_str() == STANDARD) {
+        return Err(Failure::local(
+            "only one input can come from stdin: name a file for the other",
+        ));
+    }
+    Ok(file)
+}
+
+fn verdict(
+    global: &Global,
+    what: &str,
+    answer: &Verified,
+    of: Option<&'static str>,
+) -> Result<(), Failure> {
+    global.show(&Of { answer, of }, |_| {
+        let told = [
+            ("valid", answer.valid.to_string()),
+            ("key", answer.key.clone()),
+            ("version", or_dash(answer.version)),
+        ];
+        facts(told.into_iter().chain(of.map(|of| ("of", of.to_owned()))))
+    })?;
+    if !answer.valid {
+        return Err(Failure::Unfit(format!("the {what} is not valid")));
+    }
+    warn_if_compromised(answer.compromised, &answer.key);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scheme_without_a_digest_is_refused_with_a_way_out() {
+        assert_eq!(hash_of(Scheme::EcdsaSha384).unwrap(), HashAlgorithm::Sha384);
+        for (scheme, told) in [
+            (Scheme::Ed25519, "64 KiB\ntip: with `--scheme ed25519ph`"),
+            (Scheme::MlDsa, "sha512sum"),
+            (Scheme::AesKwp, "not a signature scheme"),
+        ] {
+            let refused = hash_of(scheme).unwrap_err().to_string();
+            assert!(refused.contains(told), "{refused}");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! The `wrap` and `unwrap` commands, which encrypt key material under a cluster key in standard
+//! formats.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueHint};
+use wire::{Algorithm, KeyFormat, Scheme};
+
+use crate::choice::one_of;
+use crate::display::binary::{Out, made_by};
+use crate::display::output::{facts, warn_if_compromised};
+use crate::display::target::STANDARD;
+use crate::input::user_file::{self, Material, Written};
+use crate::{Failure, Global};
+
+#[derive(Args, Debug)]
+pub struct Wrap {
+    /// The name of the wrapping key
+    #[arg(long, short)]
+    key: String,
+    /// A file with the key material: its bytes, or PKCS#8 in PEM; `-` for stdin
+    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    input: PathBuf,
+    #[command(flatten)]
+    written: Written,
+    /// Wrap this cluster key instead of a file; this counts as an export
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["input", "hex", "base64"])]
+    export: Option<String>,
+    /// The form of the material; default: pkcs8 for PEM and for an exported private key, else raw
+    #[arg(long, value_parser = one_of!(KeyFormat))]
+    form: Option<KeyFormat>,
+    /// The wrapping scheme; the default depends on the wrapping key
+    #[arg(long, value_parser = one_of!(Scheme, wraps))]
+    scheme: Option<Scheme>,
+    #[command(flatten)]
+    out: Out,
+}
+
+#[derive(Args, Debug)]
+pub struct Unwrap {
+    /// The name of the wrapping key
+    #[arg(long, short)]
+    key: String,
+    /// A file with the wrapped key: its bytes, or base64; `-` for stdin
+    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    input: PathBuf,
+    /// The wrapping scheme; default: inferred from the key and the input length
+    #[arg(long, value_parser = one_of!(Scheme, wraps))]
+    scheme: Option<Scheme>,
+    /// Try only this version; default: every usable version, newest first
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<u32>,
+    /// Unwrap even if the key or the version is compromised
+    #[arg(long)]
+    accept_compromised: bool,
+    #[command(flatten)]
+    out: Out,
+}
+
+pub(crate) async fn wrap(wrap: Wrap, global: &Global) -> Result<(), Failure> {
+    let Wrap { key, input, written, export, form, scheme, out } = wrap;
+    let mut body = wire::Wrap { key_material: None, key: export, format: form, scheme };
+    if body.key.is_none() {
+        let Material { bytes, format } = written.read(&input)?;
+        (body.key_material, body.format) = (Some(bytes), form.or(format));
+    }
+    let (client, delivery) = (global.client()?, out.for_anybody()?);
+    let made = client.wrap_key(&key, &body).await?;
+    let told = made_by([("wrapped", made.wrapped.to_string())], &made.key, made.version);
+    delivery.deliver(global, &made.wrapped.0, &made, facts(told))
+}
+
+pub(crate) async fn unwrap(unwrap: Unwrap, global: &Global) -> Result<(), Failure> {
+    let Unwrap { key, input, scheme, version, accept_compromised, out } = unwrap;
+    let wrapped = user_file::bytes(&input, "wrapped")?;
+    let body =
+        wire::Unwrap { wrapped, scheme, version, accept_compromised, ..wire::Unwrap::default() };
+    let (client, delivery) = (global.client()?, out.for_the_owner()?);
+    let opened = client.unwrap_key(&key, &body).await?.value;
+    warn_if_compromised(opened.compromised, &opened.key);
+    let rest = made_by([], &opened.key, opened.version);
+    delivery.deliver_secret(global, ("key material", opened.key_material.as_ref()), &opened, rest)
+}
+
+fn wraps(scheme: Scheme) -> bool {
+    Algorithm::ALL.iter().any(|algorithm| algorithm.wrapping_schemes().contains(&scheme))
+}

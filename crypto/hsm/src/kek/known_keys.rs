@@ -1,0 +1,76 @@
+//! The keys that the token is expected to hold: the node's keys, and KEKs with their canary
+//! ciphertexts. Testing them distinguishes a corrupt wrapped key or a missing KEK from a failing
+//! device.
+
+use std::sync::Mutex;
+
+use crate::contract::Session;
+use crate::error::HsmError;
+use crate::fault::Fault;
+use crate::kek::canary;
+use crate::keys::KekId;
+use crate::lock::lock;
+
+#[derive(Default)]
+pub(crate) struct KnownKeys {
+    node: Mutex<Option<String>>,
+    /// The test ciphertext of each KEK, in insertion order. The health check uses the last one.
+    canaries: Mutex<Vec<(KekId, Vec<u8>)>>,
+}
+
+impl KnownKeys {
+    pub(crate) fn set_node(&self, name: String) {
+        *lock(&self.node) = Some(name);
+    }
+
+    /// Returns the name under which the node's keys are stored in the token.
+    pub(crate) fn node(&self) -> Result<String, HsmError> {
+        lock(&self.node).clone().ok_or(HsmError::NoIdentity)
+    }
+
+    pub(crate) fn set_canary(&self, kek: KekId, canary: Vec<u8>) {
+        let mut canaries = lock(&self.canaries);
+        canaries.retain(|(known, _)| *known != kek);
+        canaries.push((kek, canary));
+    }
+
+    pub(crate) fn remove_canary(&self, kek: KekId) {
+        lock(&self.canaries).retain(|(known, _)| *known != kek);
+    }
+
+    pub(crate) fn last_canary(&self) -> Option<(KekId, Vec<u8>)> {
+        lock(&self.canaries).last().cloned()
+    }
+
+    /// Tests the device to determine whether an ambiguous fault means a corrupt wrapped key, a
+    /// missing KEK or a device failure.
+    pub(crate) fn diagnose(&self, session: &mut dyn Session, kek: KekId, fault: Fault) -> Fault {
+        match fault {
+            Fault::Suspect(what) => {
+                let canary = self.canary(kek);
+                match canary::opens(session, kek, canary.as_deref()) {
+                    Ok(true) => Fault::Final(HsmError::Integrity),
+                    Ok(false) => Fault::Device(format!(
+                        "{what}, and the KEK's canary does not decrypt either"
+                    )),
+                    Err(fault) => fault,
+                }
+            }
+            Fault::Missing(error) => match self.node().map(|name| session.has_identity(&name)) {
+                Ok(Ok(true)) => Fault::Final(error),
+                Ok(Err(fault)) => fault,
+                Ok(Ok(false)) | Err(_) => Fault::Missing(error),
+            },
+            clear @ (Fault::Session(_)
+            | Fault::Full(_)
+            | Fault::Login(_)
+            | Fault::Device(_)
+            | Fault::Final(_)) => clear,
+        }
+    }
+
+    fn canary(&self, kek: KekId) -> Option<Vec<u8>> {
+        let canaries = lock(&self.canaries);
+        canaries.iter().find(|(known, _)| *known == kek).map(|(_, canary)| canary.clone())
+    }
+}

@@ -1,0 +1,138 @@
+//! Stores a token's history of PIN attempts in one disk sector. The file stays locked from before a
+//! login until its outcome is written.
+//!
+//! ```text
+//! magic "SRTRIES" | format u8 = 1 | `Tries` in postcard | zeros | SHA-256 of all before it
+//! ```
+//!
+//! The sector is overwritten in place. This works on a full disk, and leaves no old copy with the
+//! fingerprint of a PIN that turned out to be correct.
+
+use std::fs::{DirBuilder, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, fchown};
+use std::path::{Path, PathBuf};
+
+use crypto::sha256;
+
+use super::history::{Salt, Tries};
+
+const MAGIC: &[u8; 8] = b"SRTRIES\x01";
+const SECTOR: usize = 512;
+const DIGEST_AT: usize = SECTOR - 32;
+
+pub(super) struct TriesFile {
+    file: File,
+    path: PathBuf,
+}
+
+impl TriesFile {
+    /// Opens and locks the history file, waiting while another process logs in to the same token.
+    pub(super) fn lock(directory: &Path, label: &str, serial: &str) -> io::Result<Self> {
+        if !directory.exists() {
+            DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+            give_to_owner_of(directory.parent(), &File::open(directory)?)?;
+        }
+        let path = directory.join(name(label, serial));
+        let file = OpenOptions::new()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o600)
+            .open(&path)?;
+        file.lock()?;
+        if file.metadata()?.len() == 0 {
+            give_to_owner_of(Some(directory), &file)?;
+            File::open(directory)?.sync_all()?;
+        }
+        Ok(Self { file, path })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) fn read(&self) -> io::Result<Tries> {
+        let mut sector = [0; SECTOR];
+        let length = self.file.read_at(&mut sector, 0)?;
+        // An empty file means that no PIN was tried yet, even if a crash occurred after the file
+        // was created.
+        if sector[..length].iter().all(|byte| *byte == 0) {
+            let mut salt = Salt::default();
+            crypto::random(&mut salt).map_err(io::Error::other)?;
+            return Ok(Tries::new(salt));
+        }
+        let damaged = "it is damaged: check the PIN in the PIN file, then delete this file";
+        parse(&sector).ok_or_else(|| io::Error::other(damaged))
+    }
+
+    /// Writes the PIN history and syncs it to disk.
+    pub(super) fn write(&self, tries: &Tries) -> io::Result<()> {
+        self.file.write_all_at(&sector(tries)?, 0)?;
+        self.file.sync_data()
+    }
+}
+
+/// Returns the history file's name. It starts with `token`, because such files are allowed in an
+/// otherwise unused data directory.
+fn name(label: &str, serial: &str) -> String {
+    let token = sha256(format!("{label}\0{serial}").as_bytes());
+    format!("token-{}.tries", hex::encode(&token[..8]))
+}
+
+/// If root created the file, transfers it to the directory's owner, so that the server can still
+/// use it.
+fn give_to_owner_of(directory: Option<&Path>, made: &File) -> io::Result<()> {
+    let Some(directory) = directory.filter(|it| !it.as_os_str().is_empty()) else { return Ok(()) };
+    let (owner, now) = (directory.metadata()?, made.metadata()?);
+    if now.uid() == 0 && owner.uid() != 0 {
+        fchown(made, Some(owner.uid()), Some(owner.gid()))?;
+    }
+    Ok(())
+}
+
+fn sector(tries: &Tries) -> io::Result<[u8; SECTOR]> {
+    let mut sector = [0; SECTOR];
+    sector[..MAGIC.len()].copy_from_slice(MAGIC);
+    postcard::to_slice(tries, &mut sector[MAGIC.len()..DIGEST_AT]).map_err(io::Error::other)?;
+    let digest = sha256(&sector[..DIGEST_AT]);
+    sector[DIGEST_AT..].copy_from_slice(&digest);
+    Ok(sector)
+}
+
+fn parse(sector: &[u8; SECTOR]) -> Option<Tries> {
+    let (body, digest) = sector.split_at(DIGEST_AT);
+    let contents = body.strip_prefix(MAGIC).filter(|_| sha256(body) == digest)?;
+    postcard::take_from_bytes(contents).ok().map(|(tries, _)| tries)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tries_are_kept_by_token_and_damage_is_not_forgetting() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = folder.path().join("data");
+        let lock = |serial| TriesFile::lock(&directory, "kms", serial).unwrap();
+        let mut tries = lock("1").read().unwrap();
+        for pin in 0..40 {
+            tries.refuse([0xff, pin]);
+        }
+        lock("1").write(&tries).unwrap();
+        assert_eq!(lock("1").read().unwrap(), tries);
+        assert_ne!(lock("2").read().unwrap(), tries);
+
+        let path = lock("1").path().to_owned();
+        let mut bytes = std::fs::read(&path).unwrap();
+        assert_eq!(bytes.len(), SECTOR);
+        bytes[20] ^= 1;
+        std::fs::write(&path, &bytes).unwrap();
+        assert!(lock("1").read().unwrap_err().to_string().contains("damaged"));
+        std::fs::write(&path, &bytes[..100]).unwrap();
+        assert!(lock("1").read().is_err());
+        std::fs::write(&path, [0; SECTOR]).unwrap();
+        assert_ne!(lock("1").read().unwrap().salt, Salt::default(), "nothing was written yet");
+    }
+}

@@ -1,0 +1,4 @@
+//! DER and PEM encoding.
+
+pub(crate) mod der;
+pub(crate) mod pem;

@@ -1,0 +1,51 @@
+//! Initializes role bindings and namespaces, and drops all credentials on a restore.
+
+use model_types::Minting;
+
+use super::state::Access;
+use super::{record_keys as at, view};
+use crate::machine::records::table;
+use crate::machine::{Applying, Receipt, Records, Stop, tables};
+
+impl<R: Records> Applying<'_, R> {
+    pub(super) fn begin_access(&mut self, minting: Minting) -> Result<Receipt, Stop> {
+        if view::access(&self.draft)?.is_some() {
+            return Ok(Receipt::Done);
+        }
+        self.draft.put(at::access(), &Access { revision: self.revision, minting, recoveries: 0 });
+        self.begin_default_namespace()?;
+        let mut after = None;
+        loop {
+            let page = view::tokens_after(&self.draft, after)?;
+            let Some(last) = page.last() else { return Ok(Receipt::Done) };
+            after = Some(last.id);
+            page.iter().try_for_each(|token| self.adopt(token))?;
+        }
+    }
+
+    pub(crate) fn set_minting(&mut self, minting: Minting) -> Result<(), Stop> {
+        let access = Access { revision: self.revision, minting, ..self.access()? };
+        self.draft.put(at::access(), &access);
+        Ok(())
+    }
+
+    /// Drops all tokens, machine secrets and issuers, because a backup may contain credentials that
+    /// were revoked later. Role bindings and policies stay: they grant no access without a
+    /// credential.
+    pub(crate) fn drop_credentials(&mut self) -> Result<(), Stop> {
+        if view::access(&self.draft)?.is_none() {
+            return Ok(());
+        }
+        let mut after = None;
+        loop {
+            let page = view::tokens_after(&self.draft, after)?;
+            let Some(last) = page.last() else { break };
+            after = Some(last.id);
+            page.iter().try_for_each(|token| self.remove_token(token))?;
+        }
+        for secret in table(&self.draft, tables::SECRET)? {
+            self.remove_secret(&secret);
+        }
+        self.drop_issuers()
+    }
+}

@@ -1,0 +1,208 @@
+//! Initializes the audit log, stores its signed checkpoints, and continues it after a restore.
+
+use merkle_log::{Leaf, Outcome, Who};
+use model_types::limits::WITNESSES_MAX;
+use model_types::{Namespace, Span};
+
+use super::change::{AddAuditKey, AuditChange, BeginAudit, Cosign, SealHead, Tally};
+use super::state::{
+    AuditHead, AuditLog, AuditSettingsPatch, Cosigned, LogKey, SignedHead, Tallied,
+};
+use super::{record_keys as at, view};
+use crate::machine::records::read;
+use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::members;
+use crate::succession::{Cause, Plan};
+
+/// The minimum interval between two audit leaves that count one node's unauthenticated requests.
+const TALLY_PAUSE: Span = Span(10_000);
+
+impl<R: Records> Applying<'_, R> {
+    pub(crate) fn change_audit(&mut self, change: &AuditChange) -> Result<Receipt, Stop> {
+        match change {
+            AuditChange::BeginAudit(it) => self.begin_audit(it)?,
+            AuditChange::AddAuditKey(it) => self.add_audit_key(it)?,
+            AuditChange::SealHead(it) => self.seal_head(it)?,
+            AuditChange::Cosign(it) => self.cosign(it)?,
+            AuditChange::Tally(it) => self.tally(it)?,
+            AuditChange::PruneAudit(it) => self.prune_audit(self.audit_log()?, it)?,
+        }
+        Ok(Receipt::Done)
+    }
+
+    fn begin_audit(&mut self, begin: &BeginAudit) -> Result<(), Stop> {
+        if self.head.is_some() {
+            return Ok(());
+        }
+        let cluster = self.cluster()?;
+        let log = AuditLog::new(begin.name.clone(), cluster.id, 0);
+        if !merkle_log::is_name(&log.origin()) || !(2..=16).contains(&begin.segment_level) {
+            return Err(
+                Reject::Invalid("the audit log's name or segment size is invalid".into()).into()
+            );
+        }
+        self.head = Some(AuditHead { segment_level: begin.segment_level, ..AuditHead::default() });
+        let (lineage, format) = (cluster.lineage.to_string(), cluster.format.to_string());
+        let details = [
+            ("origin", log.origin()),
+            ("lineage", lineage),
+            ("format", format),
+            self.members_detail()?,
+        ];
+        self.append(self.event("began", details));
+        self.draft.put(at::audit_log(), &log);
+        Ok(())
+    }
+
+    fn add_audit_key(&mut self, AddAuditKey { key, vkey }: &AddAuditKey) -> Result<(), Stop> {
+        let mut log = self.audit_log()?;
+        if key.namespace != Namespace::system() || (vkey.is_some() && log.log_key.is_some()) {
+            return Err(Reject::WrongState("the audit log needs no such key".into()).into());
+        }
+        self.create_key(key)?;
+        if let Some(vkey) = vkey {
+            self.append(self.event("log_key", [("log_key", vkey.clone())]));
+            log.log_key = Some(LogKey { key: key.id, vkey: vkey.clone() });
+            self.draft.put(at::audit_log(), &log);
+        }
+        Ok(())
+    }
+
+    fn seal_head(&mut self, seal: &SealHead) -> Result<(), Stop> {
+        let mut log = self.audit_log()?;
+        if let Some((signed, line)) = &seal.signed {
+            let unmarked = || {
+                Reject::WrongState(format!(
+                    "size {signed} is not the tree size that was marked for signing"
+                ))
+            };
+            let (size, root) =
+                log.marked.filter(|(size, _)| size == signed).ok_or_else(unmarked)?;
+            log.checkpoint = Some(SignedHead { size, root, line: line.clone(), at: self.now });
+        }
+        if seal.offer {
+            log.offered.clone_from(&log.checkpoint);
+        } else {
+            let tree = &self.audit_head()?.tree;
+            log.marked = Some((tree.size(), tree.root()));
+        }
+        self.draft.put(at::audit_log(), &log);
+        Ok(())
+    }
+
+    fn cosign(&mut self, cosign: &Cosign) -> Result<(), Stop> {
+        let (mut log, size) = (self.audit_log()?, cosign.size);
+        let present = members::view::present_members(&self.draft)?;
+        let mut members = cosign.members.clone();
+        members.retain(|node, _| present.iter().any(|member| member.node == *node));
+        if let Some(head) = log.offered.clone().filter(|head| head.size == size)
+            && members.len() > present.len() / 2
+        {
+            self.draft.put(at::cosigned(), &Cosigned { head, members });
+            if log.pruned.is_some_and(|pruned| pruned.leaf < size) {
+                self.free_files(&mut log)?;
+                self.draft.put(at::audit_log(), &log);
+            }
+        }
+        Ok(())
+    }
+
+    fn tally(&mut self, Tally { id, node, strangers, callers }: &Tally) -> Result<(), Stop> {
+        let mut last = read::<Tallied>(&self.draft, &at::tallied(*node))?.unwrap_or_default();
+        if std::mem::replace(&mut last.id, *id) == *id {
+            return Ok(());
+        }
+        let noted = |mut leaf: Leaf, who| {
+            leaf.stamp.outcome = Outcome::Noted;
+            Leaf { who, edge: node.0, ..leaf }
+        };
+        if !strangers.is_empty() {
+            if self.now < last.strangers_at.plus(TALLY_PAUSE) {
+                return Err(Reject::WrongState(
+                    "the node reported unauthenticated requests too recently".into(),
+                )
+                .into());
+            }
+            last.strangers_at = self.now;
+            let counts = strangers.iter().map(|(from, count)| (from.as_str(), count.to_string()));
+            self.append(noted(self.event("strangers", counts), Who::Named("stranger".into())));
+        }
+        self.draft.put(at::tallied(*node), &last);
+        for counted in callers {
+            let details =
+                [("count", counted.count.to_string()), ("since", counted.since.0.to_string())];
+            let leaf = Leaf {
+                reason: counted.reason.clone(),
+                ..self.event(counted.action.recorded(), details)
+            };
+            self.append(noted(leaf, counted.by.who()));
+            self.note_shown(&counted.by)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn patch_audit_settings(&mut self, patch: &AuditSettingsPatch) -> Result<(), Stop> {
+        let settings = view::audit_settings(&self.draft)?.patched(patch);
+        for (name, interval, least) in [
+            ("checkpoint_interval", settings.checkpoint_interval, 100),
+            ("cosign_interval", settings.cosign_interval, 1_000),
+        ] {
+            if !(Span(least)..=Span::from_hours(1)).contains(&interval) {
+                return Err(Reject::Invalid(format!(
+                    "`audit.{name}` must be from {least}ms to 1h"
+                ))
+                .into());
+            }
+        }
+        if settings.witnesses_required as usize > WITNESSES_MAX {
+            return Err(Reject::Invalid(format!(
+                "`audit.witnesses_required` must be at most {WITNESSES_MAX}"
+            ))
+            .into());
+        }
+        self.draft.put(at::audit_settings(), &settings);
+        Ok(())
+    }
+
+    /// Continues the audit log after a restore or recovery, with a new origin and signing key. The
+    /// old cluster may have signed a longer log, and may still be signing.
+    pub(crate) fn succeed_audit(&mut self, plan: &Plan) -> Result<(), Stop> {
+        let Some(mut head) = view::audit_head(&self.draft)? else { return Ok(()) };
+        let (old, size) = (self.audit_log()?, head.tree.size());
+        let kept_from = plan.audit_from.min(size).max(old.kept_from);
+        let mut new = AuditLog::new(old.name.clone(), plan.cluster, kept_from.max(old.minimum));
+        // Keep the whole first segment file, because serving its tiles also needs the pruned
+        // leaves.
+        new.kept_from = kept_from.max(new.minimum >> head.segment_level << head.segment_level);
+        let signed = |head: &SignedHead| {
+            format!("{}\n{}", old.checkpoint_of(head.size, head.root), head.line)
+        };
+        let details = [
+            ("origin", new.origin()),
+            ("minimum", new.minimum.to_string()),
+            self.members_detail()?,
+            ("from_origin", old.origin()),
+            ("from_index", plan.index.to_string()),
+            ("from_term", plan.term.to_string()),
+            ("from_size", size.to_string()),
+            ("from_root", hex::encode(head.tree.root())),
+            ("from_log_key", old.log_key.as_ref().map(|key| key.vkey.clone()).unwrap_or_default()),
+            ("from_checkpoint", old.checkpoint.as_ref().map(signed).unwrap_or_default()),
+        ];
+        let reason = if plan.cause == Cause::Restored { "restored" } else { "recovered" };
+        head.owed =
+            Some(Box::new(Leaf { reason: reason.into(), ..self.event("succeeded", details) }));
+        if let Some(LogKey { key, .. }) = old.log_key {
+            self.destroy_key(key)?;
+        }
+        self.draft.remove(at::cosigned());
+        self.forget_cosignatures()?;
+        self.draft.put(at::audit_head(), &head);
+        self.draft.put(at::audit_log(), &new);
+        Ok(())
+    }
+
+    fn audit_log(&self) -> Result<AuditLog, Stop> {
+        Ok(view::audit_log(&self.draft)?.ok_or_else(Reject::no_audit_log)?)
+    }
+}

@@ -1,0 +1,81 @@
+//! Creates keys.
+
+use model_types::{Label, Version};
+
+use crate::keys::change::CreateKey;
+use crate::keys::lifecycle::{Life, LifePatch, Phase};
+use crate::keys::record_keys::{self as at};
+use crate::keys::state::{Key, KeyState, KeyVersion, Rotation};
+use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+
+impl<R: Records> Applying<'_, R> {
+    pub(crate) fn create_key(&mut self, new: &CreateKey) -> Result<Receipt, Stop> {
+        self.create_key_with(new, &LifePatch::default())
+    }
+
+    pub(crate) fn create_key_with(
+        &mut self,
+        new: &CreateKey,
+        life: &LifePatch,
+    ) -> Result<Receipt, Stop> {
+        let rotation =
+            new.rotation_period.map(|period| Rotation { period, next_at: self.now.plus(period) });
+        let mut key = Key {
+            id: new.id,
+            namespace: new.namespace.clone(),
+            name: new.name.clone(),
+            algorithm: new.algorithm,
+            purpose: new.purpose,
+            state: KeyState::Enabled,
+            primary: Version::FIRST,
+            created_at: self.now,
+            updated_at: self.now,
+            description: new.description.clone(),
+            labels: new.labels.clone(),
+            rotation,
+            deletion_protection: new.deletion_protection,
+            traits: new.traits,
+            revision: self.revision,
+            life: Life::default(),
+        };
+        self.take_name(&key)?;
+        if self.knows_life()? {
+            let ends = [("deactivate_at", life.deactivate_at), ("expires_at", life.expires_at)];
+            for (name, date) in ends {
+                self.check_future(name, date.value())?;
+            }
+            let waits = life.activate_at.value().is_some_and(|at| at > self.now);
+            key.life = Life {
+                owner: Some(self.by.clone()),
+                latest: Some(Version::FIRST),
+                phase: if waits { Phase::PreActive } else { Phase::Active },
+                awaits_import: new.traits.is_imported(),
+                activate_at: life.activate_at.value(),
+                expires_at: life.expires_at.value(),
+                ..Life::default()
+            };
+            key.standing().settle();
+            self.amend(&mut key, life)?;
+        }
+        let wrapped = (!new.traits.is_imported()).then(|| new.wrapped.clone());
+        self.add_version(
+            key.id,
+            KeyVersion::new(Version::FIRST, wrapped, self.now, self.revision),
+        )?;
+        self.changed(key)
+    }
+
+    /// Registers a new key's name and id. Fails if either is already in use.
+    pub(crate) fn take_name(&mut self, key: &Key) -> Result<(), Stop> {
+        self.cluster()?;
+        if self.draft.get(&at::key(&key.namespace, &key.name))?.is_some() {
+            return Err(Reject::AlreadyExists(format!("the key {}", key.name)).into());
+        }
+        if self.draft.get(&at::key_name(key.id))?.is_some() {
+            return Err(Reject::AlreadyExists(format!("the key id {}", key.id)).into());
+        }
+        Label::check_count(key.labels.len()).map_err(|error| Reject::Invalid(error.to_string()))?;
+        self.draft.put(at::key_name(key.id), &(&key.namespace, &key.name));
+        Ok(())
+    }
+}

@@ -1,0 +1,165 @@
+//! Updates a key's metadata, dates, limits and rotation settings.
+
+use model_types::{Label, Operation, Time};
+
+use crate::keys::change::{KeyPatch, Target};
+use crate::keys::lifecycle::{Edit, LifePatch, Phase};
+use crate::keys::state::{Key, Rotation};
+use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+
+impl<R: Records> Applying<'_, R> {
+    pub(crate) fn update_key(
+        &mut self,
+        target: &Target,
+        patch: &KeyPatch,
+        life: &LifePatch,
+    ) -> Result<Receipt, Stop> {
+        let mut key = self.target_for(target, Operation::Update)?;
+        let known = (key.labels.clone(), key.life.rules);
+        if let Some(description) = &patch.description {
+            key.description.clone_from(description);
+        }
+        if patch.clear_labels {
+            key.labels.clear();
+        }
+        for (name, value) in &patch.labels {
+            match value {
+                Some(value) => key.labels.insert(name.clone(), value.clone()),
+                None => key.labels.remove(name),
+            };
+        }
+        // Check the merged labels: two patches that are each within the limit can exceed it
+        // together.
+        Label::check_count(key.labels.len()).map_err(|error| Reject::Invalid(error.to_string()))?;
+        if let Some(period) = patch.rotation_period {
+            key.rotation = period.map(|period| Rotation { period, next_at: self.now.plus(period) });
+            key.life.jitter = key.life.jitter.filter(|_| period.is_some());
+            key.life.retirement.after = key.life.retirement.after.filter(|_| period.is_some());
+            key.schedule_rotation(self.now);
+        }
+        if let Some(protection) = patch.deletion_protection {
+            // Deletion protection only prevents scheduling a destruction. An already scheduled one
+            // must be cancelled first.
+            if protection && key.state.destroy_at().is_some() {
+                return Err(Reject::WrongKeyState { state: key.state }.into());
+            }
+            key.deletion_protection = protection;
+        }
+        self.amend(&mut key, life)?;
+        if (&key.labels, key.life.rules) != (&known.0, known.1) && self.knows_life()? {
+            key.life.rules.revision = self.revision;
+        }
+        self.changed(key.at(self.now))
+    }
+
+    pub(crate) fn amend(&mut self, key: &mut Key, patch: &LifePatch) -> Result<(), Stop> {
+        // Reject past dates, because a mistyped year would deactivate the key permanently.
+        let changed = patch.deactivate_at.value().filter(|at| Some(*at) != key.life.deactivate_at);
+        self.check_future("deactivate_at", changed)?;
+        amend_dates(key, patch)?;
+        amend_rotation(key, patch, self.now)?;
+        for (name, edit, field) in [
+            ("decrypt_from", patch.decrypt_from, &mut key.life.decrypt_from),
+            ("protect_from", patch.protect_from, &mut key.life.protect_from),
+        ] {
+            if edit.value().is_some_and(|version| !(1..=key.primary.0).contains(&version.0)) {
+                let why =
+                    format!("`{name}` must be from 1 to the primary version, {}", key.primary);
+                return Err(Reject::Invalid(why).into());
+            }
+            edit.apply_to(field);
+        }
+        if !patch.policy_only.is_keep() {
+            key.life.rules.is_policy_only = patch.policy_only.value().unwrap_or(false);
+        }
+        patch.uses_max.apply_to(&mut key.life.limits.uses);
+        patch.bytes_max.apply_to(&mut key.life.limits.bytes);
+        patch.destruction_unused_for.apply_to(&mut key.life.destruction_unused_for);
+        if !patch.material_expires_at.is_keep() {
+            let mut held = self.version_of(key, key.primary)?;
+            if held.imported.is_none() && patch.material_expires_at.value().is_some() {
+                let why = "`material_expires_at`: the primary version has no imported material";
+                return Err(Reject::Invalid(why.into()).into());
+            }
+            let mut date = held.material_expires_at();
+            postpone("material_expires_at", patch.material_expires_at, &mut date)?;
+            if let Some(imported) = &mut held.imported {
+                imported.expires_at = date;
+                self.version_changed(key, held)?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn check_future(&self, name: &str, date: Option<Time>) -> Result<(), Reject> {
+        if date.is_some_and(|date| date <= self.now) {
+            return Err(Reject::Invalid(format!("`{name}` must be in the future")));
+        }
+        Ok(())
+    }
+}
+
+fn amend_dates(key: &mut Key, patch: &LifePatch) -> Result<(), Reject> {
+    let life = &mut key.life;
+    let before = (life.activate_at, life.deactivate_at);
+    patch.activate_at.apply_to(&mut life.activate_at);
+    patch.deactivate_at.apply_to(&mut life.deactivate_at);
+    let is_over = !matches!(life.phase, Phase::PreActive | Phase::Active);
+    if life.activate_at != before.0 && life.phase != Phase::PreActive {
+        return Err(Reject::WrongState("`activate_at`: the key was activated already".into()));
+    }
+    if life.deactivate_at != before.1 && is_over {
+        return Err(Reject::WrongState(
+            "`deactivate_at`: the key is already deactivated or compromised".into(),
+        ));
+    }
+    postpone("expires_at", patch.expires_at, &mut life.expires_at)?;
+    for (name, end) in [("deactivate_at", life.deactivate_at), ("expires_at", life.expires_at)] {
+        if life.phase == Phase::PreActive
+            && life.activate_at.zip(end).is_some_and(|(begin, end)| end <= begin)
+        {
+            return Err(Reject::Invalid(format!("`{name}` must be after `activate_at`")));
+        }
+    }
+    Ok(())
+}
+
+fn amend_rotation(key: &mut Key, patch: &LifePatch, now: Time) -> Result<(), Reject> {
+    if key.rotation.is_some() && key.traits.is_imported() {
+        return Err(Reject::not_rotated());
+    }
+    patch.retire_after.apply_to(&mut key.life.retirement.after);
+    patch.jitter.apply_to(&mut key.life.jitter);
+    let period = key.rotation.map(|rotation| rotation.period);
+    if period.is_none() && key.life.retirement.after.or(key.life.jitter).is_some() {
+        return Err(Reject::Invalid("`rotation` needs a `period`".into()));
+    }
+    if key.life.jitter.is_some_and(|jitter| Some(jitter) >= period) {
+        return Err(Reject::Invalid("`rotation.jitter` must be less than `period`".into()));
+    }
+    if !patch.jitter.is_keep() {
+        let since = key.rotation.map_or(now, |it| Time(it.next_at.0.saturating_sub(it.period.0)));
+        key.schedule_rotation(since.max(key.created_at));
+    }
+    Ok(())
+}
+
+/// Postpones or removes an expiry date. Adding or advancing one is rejected, because that would
+/// bypass the waiting period for destruction.
+pub(crate) fn postpone(
+    name: &str,
+    edit: Edit<Time>,
+    date: &mut Option<Time>,
+) -> Result<(), Reject> {
+    let why = match (edit.value(), *date) {
+        (Some(_), None) => "cannot be added later",
+        (Some(new), Some(old)) if new < old => {
+            "can only be moved to a later time, or be removed with `null`"
+        }
+        (Some(_), Some(_)) | (None, _) => {
+            edit.apply_to(date);
+            return Ok(());
+        }
+    };
+    Err(Reject::Invalid(format!("`{name}` {why}")))
+}

@@ -1,0 +1,65 @@
+//! Bulk rotation of keys, in id order, after a restore, a recovery or a lost HSM.
+
+use model_types::{Epoch, KeyId, Version};
+use serde::{Deserialize, Serialize};
+
+use super::progress::Progress;
+use super::state::{Key, Wrapped};
+use super::{record_keys as at, view};
+use crate::machine::{Applying, Broken, Records, Reject, Stop};
+
+/// A new version for a key. It is added only if `from` is still the key's latest version.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct NextVersion {
+    pub key: KeyId,
+    pub from: Version,
+    pub wrapped: Wrapped,
+}
+
+impl<R: Records> Applying<'_, R> {
+    /// Rotates each listed key, unless it was rotated or taken out of use in the meantime.
+    pub(crate) fn take_next_versions(
+        &mut self,
+        active: Epoch,
+        items: &[NextVersion],
+    ) -> Result<(), Stop> {
+        for NextVersion { key, from, wrapped } in items {
+            if wrapped.epoch != active {
+                return Err(Reject::StaleEpoch { active }.into());
+            }
+            let Some(key) = view::key_by_id(&self.draft, *key)? else { continue };
+            if key.may_protect_again() && key.latest() == *from {
+                self.take_next_version(key, wrapped)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Records the keys in this batch that need rotation but may only be rotated by their owners.
+    ///
+    /// Only nodes of release 0.2.0 read these records. Later releases use
+    /// [`crate::view::key_follow_up`].
+    pub(crate) fn note_left_out(
+        &mut self,
+        progress: &Progress,
+        (upto, passed): (Option<KeyId>, u64),
+        needs_version: impl Fn(&Self, &Key) -> Result<bool, Broken>,
+    ) -> Result<(), Stop> {
+        if !self.knows_life()? {
+            return Ok(());
+        }
+        // Keys created since the leader prepared the batch can make the range longer than one page.
+        let (mut after, page) = (progress.upto, usize::try_from(passed).unwrap_or(1).max(1));
+        while after < upto {
+            let keys = view::keys_by_id(&self.draft, after, page)?;
+            after = keys.last().map_or(upto, |key| Some(key.id));
+            for key in keys.iter().filter(|key| Some(key.id) <= upto) {
+                let waits = key.is_rotated_by_its_owner() && key.may_protect_again();
+                if waits && needs_version(self, key)? {
+                    self.draft.put(at::left_out(key.id), &key.latest());
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,31 @@
+//! The queue of records to delete when they expire.
+
+use model_types::{OperationId, Time};
+use serde::{Deserialize, Serialize};
+
+use super::command::Idempotency;
+use super::context::Applying;
+use super::principal::Principal;
+use super::records::Records;
+use super::tables::{self, key_of};
+
+#[derive(Deserialize, Serialize)]
+pub(crate) enum Expiring {
+    Operation(OperationId),
+    Answered {
+        by: Principal,
+        idempotency: Idempotency,
+    },
+    /// The storage key of a record that contains its own expiry time.
+    Record(Vec<u8>),
+}
+
+impl<R: Records> Applying<'_, R> {
+    /// Schedules an expiry check for `record` at time `end`.
+    pub(crate) fn lapse_at(&mut self, end: Option<Time>, record: Vec<u8>) {
+        if let Some(end) = end {
+            let place = key_of(tables::EXPIRY, &[&end.0.to_be_bytes(), &record]);
+            self.draft.put(place, &Expiring::Record(record));
+        }
+    }
+}

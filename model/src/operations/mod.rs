@@ -1,0 +1,18 @@
+//! Commits cryptographic operations and other non-modifying requests before their responses are
+//! sent.
+//!
+//! This is optimistic concurrency control. The leader authorizes a request on its local state and
+//! records the read set. `apply` validates the read set at commit, so an operation that follows a
+//! revocation in the Raft log never returns its result.
+
+mod apply;
+mod change;
+mod count;
+mod read_set;
+mod read_set_entry;
+pub(crate) mod view;
+
+pub use change::{Intent, Use, UseChange, Uses, Verdict, Verdicts, VersionUse};
+pub use read_set::Basis;
+pub use read_set_entry::{Anchor, Anchored};
+pub use view::{Count, Usage};

@@ -1,0 +1,122 @@
+//! Reads the `[bootstrap]` inputs: the shared secret, the operators' signed grant, and the list of
+//! expected members, which is reloaded at runtime.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fs, io};
+
+use cluster_service::{Authorized, Expected, Installation};
+use crypto::admission::{GrantFile, OperatorsFile, Unreadable};
+use crypto::shared_secret::{SharedSecret, TooShort};
+use files::{Refused, Unread};
+use pipeline::Seams;
+use thiserror::Error;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+use trust::{AdmissionGrant, Operators, Signature};
+use zeroize::Zeroizing;
+
+use crate::config::{Bootstrap, Config};
+use crate::secret_file;
+
+/// How often to reread the list of expected members from the configuration.
+const LOOK: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Error)]
+pub(crate) enum InstallationError {
+    #[error("bootstrap.{key} {}: {source}", path.display())]
+    File { key: &'static str, path: PathBuf, source: Refused },
+    #[error("{}: {source}", path.display())]
+    Secret { path: PathBuf, source: TooShort },
+    #[error("{}: {source}", path.display())]
+    Operators { path: PathBuf, source: Unreadable },
+}
+
+/// Loads all files referenced by the `[bootstrap]` section.
+pub(super) fn read(
+    bootstrap: &Bootstrap,
+    expected: watch::Receiver<Expected>,
+    seams: &Seams,
+) -> Result<Arc<Installation>, InstallationError> {
+    let path = &bootstrap.secret_file;
+    let text = file("secret_file", path)?;
+    let secret = SharedSecret::parse(&text)
+        .map_err(|source| InstallationError::Secret { path: path.clone(), source })?;
+    let authorized = match &bootstrap.operators {
+        None => None,
+        Some(files) => {
+            let wrong = |path: &Path| {
+                let path = path.to_path_buf();
+                move |source| InstallationError::Operators { path, source }
+            };
+            let (operators, grant) = (&files.operators_file, &files.grant_file);
+            let OperatorsFile { threshold, operators: keys } =
+                OperatorsFile::parse(&file("operators_file", operators)?)
+                    .map_err(wrong(operators))?;
+            let GrantFile { statement, signatures, names, names_signatures } =
+                GrantFile::parse(&file("grant_file", grant)?).map_err(wrong(grant))?;
+            let [signatures, names_signatures] = [signatures, names_signatures]
+                .map(|all| all.into_iter().map(|(by, bytes)| Signature { by, bytes }).collect());
+            Some(Authorized {
+                operators: Operators { keys, threshold },
+                grant: AdmissionGrant { statement, signatures },
+                names,
+                names_signatures,
+            })
+        }
+    };
+    Ok(Arc::new(Installation::new(secret, expected, authorized, seams.clone())))
+}
+
+fn file(key: &'static str, path: &Path) -> Result<Zeroizing<String>, InstallationError> {
+    files::read_text(path).map_err(|Unread { path, why }| InstallationError::File {
+        key,
+        path,
+        source: why,
+    })
+}
+
+/// Watches the configuration file, so that the expected members can change without a restart.
+pub(super) async fn follow(
+    config: Config,
+    expected: watch::Sender<Expected>,
+    stop: CancellationToken,
+) {
+    loop {
+        tokio::select! {
+            () = stop.cancelled() => return,
+            () = tokio::time::sleep(LOOK) => {}
+        }
+        // Ignore an invalid or half-written configuration file.
+        let Ok(fresh) = Config::read(&config.file) else { continue };
+        let Some(bootstrap) = fresh.bootstrap else { continue };
+        expected.send_if_modified(|known| {
+            let changed = *known != bootstrap.expect;
+            if changed {
+                tracing::info!(expected = ?bootstrap.expect.keys(), "the list of expected members changed");
+                *known = bootstrap.expect;
+            }
+            changed
+        });
+    }
+}
+
+/// Writes the bootstrap token to the configured file. An existing file keeps its mode and owner,
+/// which may have been set up for another user to read it.
+pub(super) fn hand_out(token: &str, path: &Path) -> Result<(), InstallationError> {
+    let write = || {
+        if !path.exists() {
+            return secret_file::write(path, token.as_bytes());
+        }
+        let mut file = fs::OpenOptions::new().write(true).truncate(true).open(path)?;
+        io::Write::write_all(&mut file, token.as_bytes())?;
+        file.sync_all()
+    };
+    let (key, path) = ("token_file", path.to_path_buf());
+    write().map_err(|error| InstallationError::File {
+        key,
+        path: path.clone(),
+        source: error.into(),
+    })
+}

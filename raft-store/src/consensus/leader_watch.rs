@@ -1,0 +1,82 @@
+//! Publishes the current leader and term, and raises a fatal error if openraft stops unexpectedly.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use model_types::NodeId;
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use crate::consensus::leader_contact::LeaderContact;
+use crate::consensus::raft::Raft;
+use crate::disk_budget::DiskBudget;
+use crate::fatal::Fatal;
+
+/// The term and its leader, if one is known.
+pub(crate) type Leader = Option<(u64, NodeId)>;
+
+pub(crate) struct LeaderWatch {
+    pub(crate) raft: Raft,
+    pub(crate) leader: watch::Sender<Leader>,
+    pub(crate) contact: Arc<LeaderContact>,
+    /// After this long without contact, the leader is reported as unknown.
+    pub(crate) silence_max: Duration,
+    /// The disk budget, whose voter list this task updates when membership or leadership changes.
+    pub(crate) budget: Arc<DiskBudget>,
+    pub(crate) fatal: Fatal,
+    /// Whether the replica is shutting down.
+    pub(crate) ending: Arc<AtomicBool>,
+}
+
+impl LeaderWatch {
+    pub(crate) async fn run(self) {
+        let mut metrics = self.raft.metrics();
+        // The leader that openraft reports, and since when. A new leader gets a grace period to
+        // send its first message.
+        let mut named = (None, Instant::now());
+        loop {
+            let (now, running) = {
+                let metrics = metrics.borrow_and_update();
+                if metrics.state.is_leader() {
+                    let membership = metrics.membership_config.membership();
+                    self.budget.voters().lead(metrics.id, membership.get_joint_config());
+                } else {
+                    self.budget.voters().follow();
+                }
+                let leader = metrics.current_leader.map(|id| (metrics.current_term, NodeId(id)));
+                if named.0 != leader {
+                    named = (leader, Instant::now());
+                }
+                let silence = self.contact.silence(&metrics);
+                let silence = silence.unwrap_or(Duration::MAX).min(named.1.elapsed());
+                (leader.filter(|_| silence < self.silence_max), metrics.running_state.clone())
+            };
+            if let Err(error) = running {
+                if !matches!(error, openraft::errors::Fatal::Stopped) {
+                    self.fatal.raise(format!("raft has stopped: {error}"));
+                }
+                break;
+            }
+            if now.is_some() {
+                self.contact.record_leader();
+            }
+            self.leader.send_if_modified(|before| std::mem::replace(before, now) != now);
+            // openraft's metrics do not change when a leader goes silent, so also recheck on a
+            // timer.
+            match timeout(self.silence_max / 8, metrics.changed()).await {
+                Ok(Ok(())) | Err(_) => {}
+                // The metrics channel closed without an error. Outside shutdown, that means
+                // openraft panicked.
+                Ok(Err(_)) => {
+                    if !self.ending.load(Ordering::Relaxed) {
+                        self.fatal.raise("raft has panicked");
+                    }
+                    break;
+                }
+            }
+        }
+        self.leader.send_replace(None);
+    }
+}

@@ -1,0 +1,65 @@
+//! The RPC messages between replicas. Different releases exchange them, so their encoding must not
+//! change.
+//!
+//! The `network` module sends them, and the `handler` module responds.
+
+use model_types::NodeId;
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
+use serde::{Deserialize, Serialize};
+
+use crate::fencing::promises::Promised;
+use crate::types::{LogId, SnapshotMeta, TypeConfig, Vote};
+
+/// A request on the `Raft` channel. Variants are encoded by position, so add new ones only at the
+/// end.
+#[derive(Deserialize, Serialize)]
+pub(crate) enum Message {
+    Append(AppendEntriesRequest<TypeConfig>),
+    Vote(VoteRequest<TypeConfig>),
+    PreVote(VoteRequest<TypeConfig>),
+    TransferLeader(TransferLeaderRequest<TypeConfig>),
+    /// Requests the receiver's disk status.
+    Storage,
+    /// Asks which votes and acknowledgements the receiver has seen from the sender. The response is
+    /// a [`Promised`].
+    Promised,
+    /// Reports the votes and acknowledgements that the sender has seen from the receiver. The
+    /// response says whether the receiver still has them on disk; if not, it fences itself.
+    Remind(Promised),
+    /// Asks for the metadata and size of the receiver's newest snapshot, if it has one.
+    Offer,
+    /// Requests a chunk of a snapshot file. An empty response marks the end of the file.
+    Part(Part),
+    /// Asks the leader to confirm its leadership with a quorum.
+    Leads,
+}
+
+/// A leader's response once a quorum has freshly confirmed its leadership.
+#[derive(Debug, Deserialize, Serialize)]
+pub(crate) struct Leads {
+    pub(crate) vote: Vote,
+    /// The last entry in the leader's log.
+    pub(crate) last: LogId,
+    pub(crate) voters: Vec<NodeId>,
+}
+
+/// The header sent before the bytes of a snapshot upload.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct SnapshotHeader {
+    pub(crate) vote: Vote,
+    pub(crate) meta: SnapshotMeta,
+}
+
+/// Describes a snapshot that a peer can download.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub(crate) struct Offer {
+    pub(crate) meta: SnapshotMeta,
+    pub(crate) bytes: u64,
+}
+
+/// A request for the chunk of a snapshot file that starts at `offset`.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub(crate) struct Part {
+    pub(crate) snapshot: Option<LogId>,
+    pub(crate) offset: u64,
+}

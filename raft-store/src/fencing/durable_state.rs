@@ -1,0 +1,118 @@
+//! Checks that this node's disk still holds the votes it cast and the log entries it acknowledged.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use crate::fencing::promises::{Promised, is_same_leader};
+use crate::state::Store;
+use crate::storage::codec::decode;
+use crate::types::{LogId, Vote, log_id};
+
+#[derive(Clone, Debug)]
+pub(crate) struct DurableState {
+    log: wal::Log,
+    store: Arc<Store>,
+}
+
+impl DurableState {
+    pub(crate) fn new(log: wal::Log, store: Arc<Store>) -> Self {
+        Self { log, store }
+    }
+
+    pub(crate) fn vote(&self) -> Option<Vote> {
+        // Decode errors can be ignored here, because a log with a corrupt vote fails to open.
+        self.log.state().vote.and_then(|vote| decode(&vote).ok())
+    }
+
+    /// Describes a vote or acknowledged entry that a peer has seen from this node but that is
+    /// missing on disk. Returns `None` if nothing is missing.
+    pub(crate) fn broken_promise(&self, promised: &Promised) -> Option<String> {
+        let vote = self.vote();
+        if let Some(given) = promised.vote
+            && !vote.is_some_and(|vote| may_follow(&vote, &given))
+        {
+            let found = vote.map_or_else(
+                || "none".into(),
+                |vote| format!("node {} in term {}", vote.leader_id.voted_for, vote.leader_id.term),
+            );
+            let given = given.leader_id();
+            return Some(format!(
+                "it voted for node {} in term {}, and the last vote here is for {found}",
+                given.voted_for, given.term
+            ));
+        }
+        // Check acknowledged entries only if the leader is unchanged, because a later leader may
+        // legitimately have truncated them.
+        let accepted = promised
+            .accepted
+            .filter(|(leader, _)| vote.is_some_and(|vote| is_same_leader(&vote, leader)))
+            .map(|(_, last)| last);
+        for (did, entry) in [("acknowledged", accepted), ("held the committed", promised.held)] {
+            if let Some(entry) = entry.filter(|entry| !self.holds(entry)) {
+                return Some(format!(
+                    "it {did} entry {} of term {}, and the log here ends at {}",
+                    entry.index(),
+                    **entry.committed_leader_id(),
+                    self.log.state().last.map_or(0, |(index, _)| index),
+                ));
+            }
+        }
+        None
+    }
+
+    /// Returns the last log ID, at most `upto`, that is durable on this node and so can safely be
+    /// reported to peers.
+    pub(crate) fn durable_up_to(&self, upto: Option<LogId>) -> Option<LogId> {
+        let durable = self.log.durable_index();
+        let upto = upto?;
+        if upto.index() <= durable { Some(upto) } else { self.entry(durable) }
+    }
+
+    pub(crate) fn holds_durably(&self, entry: &LogId) -> bool {
+        self.holds(entry)
+            && entry.index() <= self.log.durable_index().max(self.store.note().index())
+    }
+
+    fn holds(&self, entry: &LogId) -> bool {
+        // Applied and purged entries are committed, so comparing indexes is enough: only one entry
+        // is ever committed at an index.
+        let purged = self.log.state().purged.map_or(0, |purged| purged.index);
+        entry.index() <= purged.max(self.store.note().index())
+            || self.entry(entry.index()).as_ref() == Some(entry)
+    }
+
+    fn entry(&self, index: u64) -> Option<LogId> {
+        let found = self.log.read(index..=index).ok()?;
+        found.first().map(|entry| log_id(entry.term, entry.index))
+    }
+}
+
+/// Whether the stored `vote` is consistent with this node having cast `given` earlier. The two may
+/// name different nodes in the same term, because a node overwrites its vote when it hears from
+/// that term's elected leader.
+fn may_follow(vote: &Vote, given: &Vote) -> bool {
+    let elected = vote.committed && !given.committed;
+    let (vote, given) = (vote.leader_id(), given.leader_id());
+    match vote.term.cmp(&given.term) {
+        Ordering::Greater => true,
+        Ordering::Equal => elected || vote.voted_for == given.voted_for,
+        Ordering::Less => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_vote_of_the_same_term_for_another_is_no_later_vote() {
+        let vote = Vote::new;
+        assert!(may_follow(&vote(2, 1), &vote(2, 1)));
+        assert!(may_follow(&Vote::new_committed(2, 1), &vote(2, 1)));
+        assert!(may_follow(&vote(3, 2), &vote(2, 1)));
+        assert!(!may_follow(&vote(2, 2), &vote(2, 1)));
+        assert!(!may_follow(&vote(2, 2), &Vote::new_committed(2, 1)));
+        assert!(!may_follow(&vote(1, 1), &vote(2, 1)));
+        assert!(may_follow(&Vote::new_committed(2, 2), &vote(2, 1)), "the other one was elected");
+    }
+}

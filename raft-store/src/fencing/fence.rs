@@ -1,0 +1,155 @@
+//! Fences this node when a peer reports that it has lost a vote or an acknowledged log entry.
+//!
+//! Either node could be wrong. A fenced node neither votes nor acknowledges entries, which is safe
+//! if the report is true. It still follows the leader and serves requests, which costs little if
+//! the report is false. If a second peer reports a loss, the node stops. Otherwise the `resync`
+//! module lifts the fence. Commands and file names call this state "doubt".
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{fmt, io};
+
+use model_types::NodeId;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use wal::Files;
+
+use crate::config::Config;
+use crate::error::OpenError;
+use crate::fencing::durable_state::DurableState;
+use crate::fencing::invalid_messages::Disbelief;
+use crate::fencing::promises::Promised;
+use crate::fencing::validation::check_promised;
+use crate::storage::files::{read, remove_if_there, write_durably};
+use crate::types::Vote;
+
+/// Why this node is fenced, that is, barred from voting and from acknowledging log entries.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Doubt {
+    /// The peer that reported that this node has lost a vote or a log entry.
+    pub by: NodeId,
+    what: String,
+    /// The last term in which this node voted, according to the reporting peer.
+    pub(crate) term: u64,
+}
+
+impl fmt::Display for Doubt {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { by, what, .. } = self;
+        write!(
+            f,
+            "node {by} says that this node has lost what it promised ({what}). Either node may \
+             be wrong, so do not delete any data. This node is fenced: it neither votes nor \
+             acknowledges log entries until all other voters respond and have a leader without \
+             it. If that is not possible, see `strongroom end-doubt --help`"
+        )
+    }
+}
+
+/// The result of checking this node's disk against the votes and acknowledgements that a peer has
+/// seen from it.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Heard {
+    /// Nothing that the peer reported is missing here, or an operator has overruled that peer.
+    Kept,
+    Doubted,
+}
+
+/// Tracks whether this node is fenced. The fence is persisted so that a restart does not lift it.
+#[derive(Debug)]
+pub(crate) struct Doubts {
+    now: watch::Sender<Option<Doubt>>,
+    /// Peers whose data-loss reports an operator has overruled. This lock also serializes changes
+    /// to the fence.
+    overruled: Mutex<BTreeSet<NodeId>>,
+    durable: DurableState,
+    disbelief: Arc<Disbelief>,
+    files: Arc<dyn Files>,
+    path: PathBuf,
+}
+
+impl Doubts {
+    pub(crate) fn open(
+        config: &Config,
+        durable: DurableState,
+        disbelief: Arc<Disbelief>,
+    ) -> Result<Self, OpenError> {
+        let (files, path) = (Arc::clone(&config.files), config.dir.join("doubt.json"));
+        let kept = match read(&*files, &path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            text => text.and_then(|text| Ok(Some(serde_json::from_slice(&text)?))),
+        };
+        let now = watch::Sender::new(kept.map_err(OpenError::io(&path))?);
+        Ok(Self { now, overruled: Mutex::default(), durable, disbelief, files, path })
+    }
+
+    pub(crate) fn watch(&self) -> watch::Receiver<Option<Doubt>> {
+        self.now.subscribe()
+    }
+
+    pub(crate) fn current(&self) -> Option<Doubt> {
+        self.now.borrow().clone()
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.now.borrow().is_some()
+    }
+
+    /// Checks the disk against the votes and acknowledgements that peer `by` has seen from this
+    /// node, and fences the node if any are missing. The node must stop if this returns an error.
+    pub(crate) fn hear(&self, by: NodeId, promised: &Promised) -> Result<Heard, OpenError> {
+        let term_of = |vote: Option<Vote>| vote.map_or(0, |it| it.leader_id().term);
+        let mut promised = *promised;
+        if let Err(why) = check_promised(&promised, term_of(self.durable.vote())) {
+            self.disbelief.record(by, why);
+            // Ignore only the invalid vote. The peer's report about log entries may still be true.
+            promised.vote = None;
+        }
+        let overruled = self.overruled();
+        let broken = self.durable.broken_promise(&promised).filter(|_| !overruled.contains(&by));
+        let Some(what) = broken else { return Ok(Heard::Kept) };
+        let term = term_of(promised.vote);
+        match self.current() {
+            Some(first) if first.by != by => {
+                let knows =
+                    format!("Node {} says so, and node {}", first.by.min(by), first.by.max(by));
+                return Err(OpenError::WentBack { knows, what });
+            }
+            Some(first) if first.term >= term => {}
+            Some(_) | None => {
+                let doubt = Doubt { by, what, term };
+                tracing::error!("{doubt}");
+                let text = serde_json::to_vec(&doubt).expect("numbers and text encode");
+                self.now.send_replace(Some(doubt));
+                write_durably(&*self.files, &self.path, &text)
+                    .map_err(OpenError::io(&self.path))?;
+            }
+        }
+        Ok(Heard::Doubted)
+    }
+
+    /// Ignores data-loss reports from this peer until the process exits.
+    pub(crate) fn overrule(&self, node: NodeId) {
+        tracing::warn!(%node, "an operator is lifting the fence, overruling this member's report of lost data");
+        self.overruled().insert(node);
+    }
+
+    /// Lifts the fence, unless a newer data-loss report has replaced the given one.
+    pub(crate) fn end(&self, doubt: &Doubt) -> io::Result<()> {
+        let _changing = self.overruled();
+        if self.current().as_ref() == Some(doubt) {
+            // No fsync is needed: if the fence file reappears after a power loss, the fence is
+            // simply lifted again.
+            remove_if_there(&*self.files, &self.path)?;
+            self.now.send_replace(None);
+            tracing::warn!(by = %doubt.by, "the doubt is over: this node is no longer fenced, and votes and acknowledges \
+                 again");
+        }
+        Ok(())
+    }
+
+    fn overruled(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        self.overruled.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,65 @@
+//! Logs and counts invalid Raft messages, and recovers when members' terms have drifted so far
+//! apart that they reject each other.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use model_types::NodeId;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+
+use crate::consensus::leader_contact::LeaderContact;
+use crate::consensus::raft::{Raft, skip_to_term, term};
+use crate::fencing::validation::{Incredible, TERM_LEAP_MAX};
+use crate::metrics::INCREDIBLE_MESSAGES;
+
+/// The minimum time between two log lines about invalid messages.
+const QUIET: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Default)]
+pub(crate) struct Disbelief {
+    logged: Mutex<Option<Instant>>,
+    far_term: Notify,
+}
+
+impl Disbelief {
+    pub(crate) fn record(&self, node: NodeId, why: Incredible) {
+        INCREDIBLE_MESSAGES.inc();
+        if matches!(why, Incredible::Term { .. }) {
+            self.far_term.notify_waiters();
+        }
+        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if logged.is_none_or(|at| at.elapsed() >= QUIET) {
+            *logged = Some(Instant::now());
+            tracing::error!(%node, %why, "rejected an invalid Raft message from a member");
+        }
+    }
+
+    /// Advances this node's term by the maximum allowed jump if it has rejected a term as too high
+    /// and then finds no leader.
+    ///
+    /// By repeated jumps, a faulty member can push the terms of correct members so far apart that
+    /// they reject each other. This task closes the gap, slowly enough that term numbers last for
+    /// centuries.
+    pub(crate) async fn close_gaps(
+        self: Arc<Self>,
+        raft: Raft,
+        contact: Arc<LeaderContact>,
+        patience: Duration,
+    ) {
+        loop {
+            self.far_term.notified().await;
+            sleep(patience).await;
+            if contact.led_ago().is_none_or(|ago| ago >= patience) {
+                let to = term(&raft).saturating_add(TERM_LEAP_MAX);
+                tracing::warn!(
+                    to,
+                    "there is no leader and a member's term is far ahead: skipping terms"
+                );
+                if skip_to_term(&raft, to).await.is_err() {
+                    return;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Reads the state and the whole log of a stopped replica, to recover a cluster that has lost its
+//! quorum.
+//!
+//! Entries past the known commit index may have been committed by the lost members, so including
+//! all of them loses the least data. They are overlaid in memory, and the replica's stored state is
+//! not changed.
+
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+use model::{Broken, Changes, Records};
+use model_types::NodeId;
+
+use crate::audit_files::AuditFiles;
+use crate::config::Config;
+use crate::consensus::log_store::parse;
+use crate::error::OpenError;
+use crate::fatal::Fatal;
+use crate::recovery::{self, Opened};
+use crate::state::{Overlay, Store, decide};
+use crate::storage::codec::decode;
+use crate::storage::state_meta::Note;
+use crate::types::{LogId, index_of, term_of};
+
+/// A stopped replica opened for disaster recovery, without running Raft. Its directory stays locked
+/// until this is dropped.
+#[derive(Debug)]
+pub struct Survivor {
+    store: Arc<Store>,
+    log: wal::Log,
+    tail: Changes,
+    note: Note,
+    committed: u64,
+    _lock: File,
+}
+
+impl Survivor {
+    /// Runs normal startup recovery, then evaluates all unapplied log entries in memory.
+    pub fn open(config: &Config) -> Result<Self, OpenError> {
+        let Opened { lock, log, store, .. } =
+            recovery::open(config, &Fatal::new(), &recovery::no_peers)?;
+        let read = || {
+            let applied = store.note().index();
+            let entries = log.read(applied + 1..).map_err(io::Error::other)?;
+            let entries = entries.iter().map(parse).collect::<io::Result<Vec<_>>>()?;
+            decide(&store, entries, config.format_max).map_err(io::Error::other)
+        };
+        let decided = read().map_err(OpenError::io(&config.dir))?;
+        if let Some((head, leaves)) = &decided.leaves {
+            // This only buffers the audit leaves in memory; the files are not changed.
+            store.leaves().append(head, leaves);
+        }
+        let known: Option<LogId> =
+            log.state().committed.and_then(|committed| decode(&committed).ok());
+        let committed = index_of(known.as_ref()).max(store.note().index());
+        Ok(Self { store, log, tail: decided.changes, note: decided.note, committed, _lock: lock })
+    }
+
+    /// The index of the last entry in the log.
+    pub fn last_index(&self) -> u64 {
+        self.note.index()
+    }
+
+    pub fn last_term(&self) -> u64 {
+        term_of(self.note.applied.as_ref())
+    }
+
+    /// Returns the highest term in this replica's vote or log.
+    pub fn term(&self) -> u64 {
+        let vote = self.log.state().vote.and_then(|vote| decode::<crate::types::Vote>(&vote).ok());
+        vote.map_or(0, |vote| vote.leader_id().term).max(self.last_term())
+    }
+
+    /// Entries up to this index are known to be committed; later ones may be.
+    pub fn committed_index(&self) -> u64 {
+        self.committed.min(self.last_index())
+    }
+
+    /// Returns the voters as of the last log entry: one set, or two during joint consensus.
+    pub fn voters(&self) -> Vec<Vec<NodeId>> {
+        let halves = self.note.membership.membership().get_joint_config();
+        halves.iter().map(|half| half.iter().copied().map(NodeId).collect()).collect()
+    }
+
+    /// Returns the audit files and the range of their leaves, including the leaves of unapplied log
+    /// entries.
+    pub fn audit(&self) -> Result<(AuditFiles, Range<u64>), Broken> {
+        let files = AuditFiles(Arc::clone(&self.store));
+        let all =
+            files.kept().start..model::view::audit_head(self)?.map_or(0, |head| head.tree.size());
+        Ok((files, all))
+    }
+
+    /// Closes the state and the log.
+    pub fn close(self) {
+        self.store.close();
+        if let Err(error) = self.log.close() {
+            tracing::warn!(%error, "the log was not closed cleanly");
+        }
+    }
+}
+
+impl Records for Survivor {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken> {
+        self.store.read(|view| Overlay::over(view, &self.tail).get(key))
+    }
+
+    fn scan(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<model::Record>, Broken> {
+        self.store.read(|view| Overlay::over(view, &self.tail).scan(prefix, after, limit))
+    }
+}

@@ -1,0 +1,323 @@
+//! Starts a replica in three steps: recover its files, ask the peers whether it has lost votes or
+//! log entries, and run Raft.
+
+use std::sync::{Arc, Mutex, OnceLock};
+
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use transport::{BoxFuture, Peers};
+
+use crate::audit_files::AuditFiles;
+use crate::config::{Addresses, Config};
+use crate::consensus::handler::Handler;
+use crate::consensus::heartbeats::Heartbeats;
+use crate::consensus::housekeeping::Housekeeping;
+use crate::consensus::leader_watch::LeaderWatch;
+use crate::consensus::log_store::LogStore;
+use crate::consensus::network::Network;
+use crate::consensus::raft::{Raft, raft_config};
+use crate::consensus::readiness::Readiness;
+use crate::consensus::runtime::RaftRuntime;
+use crate::disk_budget::DiskBudget;
+use crate::error::OpenError;
+use crate::fatal::Fatal;
+use crate::fencing::durable_state::DurableState;
+use crate::fencing::fence::Doubts;
+use crate::fencing::promises::Promises;
+use crate::fencing::resync::Inquiry;
+use crate::metrics::RECOVERY_PATH;
+use crate::recovery::{self, Fetcher, Opened, OtherMembers, RecoveryReport};
+use crate::replica::{Inner, Replica};
+use crate::state::{LogWeight, State, StateMachine};
+use crate::storage::scrub::{Scrub, scrub_leaves};
+
+/// A replica whose files are recovered but which does not vote or acknowledge entries yet.
+///
+/// Its records can be read, so the node can find its peers, and it responds to the queries that
+/// peers make during their own startup.
+pub struct Recovered {
+    config: Config,
+    others: OtherMembers,
+    opened: Opened,
+    handler: Handler,
+    fatal: Fatal,
+    runtime: RaftRuntime,
+}
+
+impl Replica {
+    /// Creates a replica in an empty directory. It belongs to no cluster until
+    /// [`Replica::initialise`] makes it one, or a leader adds it.
+    pub async fn create(
+        config: Config,
+        peers: Peers,
+        addresses: Arc<dyn Addresses>,
+    ) -> Result<Self, OpenError> {
+        let created = Recovered::create(config, peers, addresses).await?;
+        Ok(created.start().await?.0)
+    }
+
+    /// Recovers and starts the replica stored in the configured directory.
+    pub async fn open(
+        config: Config,
+        peers: Peers,
+        addresses: Arc<dyn Addresses>,
+    ) -> Result<(Self, RecoveryReport), OpenError> {
+        Recovered::open(config, peers, addresses).await?.start().await
+    }
+}
+
+impl Recovered {
+    /// Creates a replica in an empty directory.
+    pub fn create(
+        config: Config,
+        peers: Peers,
+        addresses: Arc<dyn Addresses>,
+    ) -> BoxFuture<'static, Result<Self, OpenError>> {
+        Box::pin(async move {
+            Self::recover(config, peers, addresses, |config, fatal, _| {
+                recovery::create(config, fatal)
+            })
+            .await
+        })
+    }
+
+    /// Recovers the replica stored in the configured directory, without starting Raft.
+    pub fn open(
+        config: Config,
+        peers: Peers,
+        addresses: Arc<dyn Addresses>,
+    ) -> BoxFuture<'static, Result<Self, OpenError>> {
+        Box::pin(async move {
+            Self::recover(config, peers, addresses, |config, fatal, fetcher| {
+                recovery::open(config, fatal, &|snapshots, index| fetcher.fetch(snapshots, index))
+            })
+            .await
+        })
+    }
+
+    /// Returns the handler for peer RPCs. Serve it before calling `start`, so that peers that are
+    /// also starting get responses.
+    pub fn handler(&self) -> Handler {
+        self.handler.clone()
+    }
+
+    /// Returns read access to the recovered records.
+    pub fn state(&self) -> State {
+        State(Arc::clone(&self.opened.store))
+    }
+
+    /// Returns Raft's dedicated runtime. Serve peer connections on it, so that API load does not
+    /// delay heartbeats.
+    pub fn runtime(&self) -> Handle {
+        self.runtime.handle()
+    }
+
+    /// Checks with the peers that this node has not lost a vote or an acknowledged entry, then
+    /// starts Raft.
+    pub fn start(self) -> BoxFuture<'static, Result<(Replica, RecoveryReport), OpenError>> {
+        Box::pin(async move {
+            let Self { config, others, opened, handler, fatal, runtime } = self;
+            let Opened { lock, log, store, snapshots, mut report } = opened;
+            let durable = DurableState::new(log.clone(), Arc::clone(&store));
+            let budget = Arc::clone(&handler.budget);
+            let OtherMembers { peers, addresses, .. } = others.clone();
+            // Query the peers on Raft's runtime, because connections stay on the runtime that
+            // opened them.
+            let (doubts, asked) = (Arc::clone(&handler.doubts), others.clone());
+            let compare = async move { recovery::compare(&doubts, &asked).await };
+            let compared = runtime.handle().spawn(compare).await;
+            report.compared_with =
+                compared.map_err(|error| OpenError::Raft(error.to_string()))??;
+            report.doubted_by = handler.doubts.current().map(|doubt| doubt.by);
+            publish(&report);
+
+            let weight = Arc::new(LogWeight::default());
+            let snapshot = snapshots.newest().map_or(0, |file| file.index());
+            let since = log.entry_sizes(snapshot + 1..=store.note().index());
+            weight.add(since.iter().map(|(_, bytes)| *bytes as u64).sum());
+
+            let machine = StateMachine::new(
+                Arc::clone(&store),
+                Arc::clone(&snapshots),
+                Some(log.clone()),
+                Arc::clone(&weight),
+                Arc::clone(&budget),
+                config.format_max,
+            );
+            let subscribers = machine.subscribers();
+            let log_store = LogStore::new(log.clone(), Some(Arc::clone(&store)));
+            let network = Network {
+                peers,
+                addresses,
+                snapshots: Arc::clone(&snapshots),
+                budget: Arc::clone(&budget),
+                promises: Arc::clone(&handler.promises),
+                durable: durable.clone(),
+                doubts: Arc::clone(&handler.doubts),
+                disbelief: Arc::clone(&handler.disbelief),
+                successor: Arc::clone(&handler.successor),
+                withdrawn: Arc::clone(&handler.withdrawn),
+                cut_below: Arc::default(),
+                silent: Arc::default(),
+            };
+            let raft = start_raft(&config, &runtime, network.clone(), log_store, machine).await?;
+            let _ = handler.raft.set(raft.clone());
+
+            let (leader_sender, leader) = watch::channel(None);
+            // The longest time until an election starts: the leader's lease plus the maximum
+            // election timeout.
+            let election_time = config.election_max * 2;
+            let leader_watch = LeaderWatch {
+                raft: raft.clone(),
+                leader: leader_sender,
+                contact: Arc::clone(&handler.contact),
+                silence_max: election_time,
+                budget: Arc::clone(&budget),
+                fatal: fatal.clone(),
+                ending: runtime.ending(),
+            };
+            runtime.handle().spawn(leader_watch.run());
+            let inquiry = Inquiry {
+                raft: raft.clone(),
+                doubts: Arc::clone(&handler.doubts),
+                durable,
+                others,
+                snapshots: Arc::clone(&snapshots),
+                fatal: fatal.clone(),
+            };
+            runtime.handle().spawn(inquiry.run());
+            let (disbelief, contact) =
+                (Arc::clone(&handler.disbelief), Arc::clone(&handler.contact));
+            runtime.handle().spawn(disbelief.close_gaps(raft.clone(), contact, election_time * 3));
+            let heartbeats = Heartbeats {
+                raft: raft.clone(),
+                network: network.clone(),
+                contact: Arc::clone(&handler.contact),
+                every: config.heartbeat,
+                lease: config.election_max,
+            };
+            runtime.handle().spawn(heartbeats.keep());
+            let changing = Arc::default();
+            let housekeeping = Housekeeping {
+                raft: raft.clone(),
+                store: Arc::clone(&store),
+                snapshots: Arc::clone(&snapshots),
+                weight,
+                budget: Arc::clone(&budget),
+                network,
+                changing: Arc::clone(&changing),
+                snapshot_log_bytes: config.snapshot_log_bytes,
+                interval: config.housekeeping,
+            };
+            runtime.handle().spawn(housekeeping.run());
+            let scrub = Scrub {
+                raft: raft.clone(),
+                store: Arc::clone(&store),
+                snapshots: Arc::clone(&snapshots),
+                interval: config.scrub_interval,
+            };
+            runtime.handle().spawn(scrub.run());
+            runtime
+                .handle()
+                .spawn(scrub_leaves(AuditFiles(Arc::clone(&store)), config.scrub_interval));
+            let inner = Inner {
+                node: config.node,
+                raft,
+                log,
+                store,
+                snapshots,
+                budget,
+                handler,
+                leader,
+                subscribers,
+                election_time,
+                transferring: Arc::default(),
+                proposing: Arc::default(),
+                changing,
+                fatal,
+                recovery: report.clone(),
+                runtime,
+                lock: Mutex::new(Some(lock)),
+            };
+            Ok((Replica(Arc::new(inner)), report))
+        })
+    }
+
+    async fn recover(
+        config: Config,
+        peers: Peers,
+        addresses: Arc<dyn Addresses>,
+        recover: fn(&Config, &Fatal, &Fetcher) -> Result<Opened, OpenError>,
+    ) -> Result<Self, OpenError> {
+        let fatal = Fatal::new();
+        let runtime = RaftRuntime::start().map_err(OpenError::io(&config.dir))?;
+        let others = OtherMembers { me: config.node, peers, addresses };
+        let fetcher = Fetcher { others: others.clone(), runtime: runtime.handle() };
+        let (config, opened) = {
+            let fatal = fatal.clone();
+            let recovered = tokio::task::spawn_blocking(move || {
+                let opened =
+                    check_free_space(&config).and_then(|()| recover(&config, &fatal, &fetcher));
+                (config, opened)
+            });
+            recovered.await.map_err(|error| OpenError::Raft(error.to_string()))?
+        };
+        let opened = opened?;
+        let budget = DiskBudget::new(&config.dir, Arc::clone(&config.space), config.reserve_bytes);
+        let budget = budget.map(|budget| budget.with_audit_disk(config.audit_disk.clone()));
+        let durable = DurableState::new(opened.log.clone(), Arc::clone(&opened.store));
+        let disbelief = Arc::default();
+        let handler = Handler {
+            uploads: Arc::default(),
+            budget: Arc::new(budget.map_err(OpenError::io(&config.dir))?),
+            raft: Arc::new(OnceLock::new()),
+            snapshots: Arc::clone(&opened.snapshots),
+            promises: Arc::new(Promises::default()),
+            doubts: Arc::new(Doubts::open(&config, durable, Arc::clone(&disbelief))?),
+            disbelief,
+            successor: Arc::default(),
+            state: State(Arc::clone(&opened.store)),
+            readiness: Arc::new(Readiness::new(opened.report.last_log_index)),
+            contact: Arc::default(),
+            fatal: fatal.clone(),
+            withdrawn: Arc::default(),
+        };
+        Ok(Self { config, others, opened, handler, fatal, runtime })
+    }
+}
+
+impl std::fmt::Debug for Recovered {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Recovered").field("report", &self.opened.report).finish_non_exhaustive()
+    }
+}
+
+async fn start_raft(
+    config: &Config,
+    runtime: &RaftRuntime,
+    network: Network,
+    log_store: LogStore,
+    machine: StateMachine,
+) -> Result<Raft, OpenError> {
+    let (node, raft_config) = (config.node.0, Arc::new(raft_config(config)?));
+    let starting = async move { Raft::new(node, raft_config, network, log_store, machine).await };
+    let started = runtime.handle().spawn(starting).await;
+    let started = started.map_err(|error| OpenError::Raft(error.to_string()))?;
+    started.map_err(|error| OpenError::Raft(error.to_string()))
+}
+
+fn publish(report: &RecoveryReport) {
+    let path = serde_json::to_value(report.path).ok();
+    let path = path.as_ref().and_then(serde_json::Value::as_str).unwrap_or_default();
+    RECOVERY_PATH.of(&[path]).set(true);
+    tracing::info!(?report, "the replica is recovered");
+}
+
+/// Fails if the disk is too full for recovery, which writes markers and may rebuild the state. A
+/// half-finished write would look like corruption.
+fn check_free_space(config: &Config) -> Result<(), OpenError> {
+    const PART_OF_RESERVE: u64 = 32;
+    let (dir, needed) = (config.dir.clone(), config.reserve_bytes / PART_OF_RESERVE);
+    let free = config.space.free_bytes(&dir).map_err(OpenError::io(&dir))?;
+    if free < needed { Err(OpenError::StorageFull { dir, free, needed }) } else { Ok(()) }
+}

@@ -1,0 +1,369 @@
+//! A cluster of three with one stopped member, whose files are damaged before it starts again.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use model::Records;
+use model_types::NodeId;
+use tokio::time::Instant;
+use wal::fault::Random;
+
+use super::super::{scratch, size};
+use super::case::{Case, Damage, TAKE_PART_MAX, Verdict, kind};
+use super::leaves;
+use crate::tests::commands::{CLUSTER, begin_audit, create_key, switch_format};
+use crate::tests::test_cluster::{TestCluster, copy, doubted_by, soon, until, within};
+use crate::{OpenError, RecoveryReport, Replica, Role};
+
+const PAGE: usize = 4096;
+
+/// The node whose files are damaged.
+const VICTIM: u64 = 3;
+
+/// The vote and the entries in a replica's log.
+pub(super) struct Promised {
+    /// The term of the last vote.
+    vote: u64,
+    /// The log entries, by index.
+    entries: BTreeMap<u64, wal::Entry>,
+    last: u64,
+}
+
+impl Promised {
+    /// Reads the vote and entries from a copy of the log, because opening a log modifies it.
+    /// Returns `None` if the log fails to open.
+    pub(super) fn of(dir: &Path, scratch: &Path) -> Option<Self> {
+        let _ = fs::remove_dir_all(scratch);
+        if !dir.join("log").exists() {
+            return None;
+        }
+        copy(&dir.join("log"), scratch);
+        let identity = wal::Identity { cluster: CLUSTER.0, node: VICTIM };
+        let options = wal::Options { segment_bytes: SEGMENT, ..wal::Options::new(identity) };
+        let (log, found) = wal::Log::open(scratch, options).ok()?;
+        let vote: Option<crate::types::Vote> =
+            found.vote.map(|vote| crate::storage::codec::decode(&vote).expect("it is a vote"));
+        let first = found.purged.map_or(0, |purged| purged.index + 1);
+        let last = found.last.map_or(0, |(last, _)| last);
+        let entries = log.read(first..=last).expect("it was read when it was opened");
+        log.close().expect("it closes");
+        let entries = entries.into_iter().map(|entry| (entry.index, entry)).collect();
+        Some(Self { vote: vote.map_or(0, |vote| vote.leader_id().term), entries, last })
+    }
+}
+
+pub(super) fn files(dir: &Path) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    let mut open = vec![dir.to_path_buf()];
+    while let Some(at) = open.pop() {
+        for entry in fs::read_dir(at).expect("read succeeds").flatten() {
+            if entry.path().is_dir() {
+                open.push(entry.path());
+            } else {
+                found.push(
+                    entry
+                        .path()
+                        .strip_prefix(dir)
+                        .expect("the path is under the directory")
+                        .to_path_buf(),
+                );
+            }
+        }
+    }
+    found.sort();
+    found
+}
+
+/// Creates at least `keys` keys, and continues until the log is purged past `purged`, so that
+/// segment files get recycled.
+pub(super) async fn write(leader: &Replica, next: &mut u64, keys: u64, purged: u64) {
+    let end = *next + keys;
+    while *next < end || leader.status().purged_index <= purged {
+        let batch = (*next..*next + 20).map(|number| {
+            let leader = leader.clone();
+            tokio::spawn(async move { leader.propose(create_key(number), soon()).await })
+        });
+        for proposal in batch.collect::<Vec<_>>() {
+            proposal.await.expect("no panic").expect("the proposal commits");
+        }
+        *next += 20;
+    }
+}
+
+pub(super) fn caught_up(replica: &Replica, leader: &Replica) -> bool {
+    replica.status().applied_index >= leader.status().applied_index
+}
+
+pub(super) const SEGMENT: u64 = 64 << 10;
+
+/// A cluster whose third member is stopped, with a current and an older copy of that member's
+/// files.
+pub(super) struct Scene {
+    pub(super) cluster: TestCluster,
+    leader: Replica,
+    whole: PathBuf,
+    older: PathBuf,
+    promised: Promised,
+}
+
+impl Scene {
+    pub(super) async fn set() -> Self {
+        let mut cluster = TestCluster::on(scratch(), 3);
+        cluster.adjust = |config| {
+            config.segment_bytes = SEGMENT;
+            config.snapshot_log_bytes = 48 << 10;
+            // Use long election timeouts, because several test clusters share the machine.
+            config.election_min = Duration::from_secs(2);
+            config.election_max = Duration::from_secs(4);
+        };
+        let replicas = cluster.form().await;
+        for command in [switch_format(model::AUDIT_FORMAT), begin_audit(8)] {
+            replicas[0].propose(command, soon()).await.expect("the proposal commits");
+        }
+        let (mut next, keys) = (1, size("SWEEP_KEYS", 300));
+        write(&replicas[0], &mut next, keys, 0).await;
+        until("it has applied all", || caught_up(&replicas[2], &replicas[0])).await;
+        drop(replicas);
+        within(20, cluster.stop(VICTIM)).await;
+        let older = cluster.dir(VICTIM).with_extension("older");
+        copy(&cluster.dir(VICTIM), &older);
+        let victim = cluster.open(VICTIM).await.expect("the node restarts").0;
+
+        // Move on from the older copy: cast new votes, build new snapshots, and purge the log past
+        // the copy's state.
+        let (first, second) = (cluster.replica(1), cluster.replica(2));
+        first.transfer_leader(NodeId(2), soon()).await.expect("leadership is transferred");
+        until("the second leads", || second.status().role == Role::Leader).await;
+        second.transfer_leader(NodeId(1), soon()).await.expect("and back");
+        until("the first leads", || first.status().role == Role::Leader).await;
+        let purged = first.status().applied_index;
+        write(&first, &mut next, keys / 2, purged).await;
+        until("it has applied all", || caught_up(&victim, &first)).await;
+        until("it has purged as well", || victim.status().purged_index > purged).await;
+        // If the member caught up by snapshot, it lacks some audit leaves. Fill them in first.
+        leaves::mend(&victim.audit(), &first.audit()).expect("nothing is damaged yet");
+        victim.audit().keep_sidecar(0, leaves::SIDECAR).expect("write succeeds");
+        drop(victim);
+        within(20, cluster.stop(VICTIM)).await;
+        let whole = cluster.dir(VICTIM).with_extension("whole");
+        fs::rename(cluster.dir(VICTIM), &whole).expect("rename succeeds");
+        leave_behind(&whole, &older);
+        let promised =
+            Promised::of(&whole, &whole.with_extension("scratch")).expect("the data is intact");
+        Self { cluster, leader: first, whole, older, promised }
+    }
+
+    /// Lists every kind of corruption for every page of every file, except those that would change
+    /// nothing.
+    pub(super) fn cases(&self) -> Vec<Case> {
+        let mut cases = Vec::new();
+        let mut random = Random(1);
+        for path in files(&self.whole) {
+            let kind = kind(&path);
+            let case = |damage, at| Case { kind, damage, path: path.clone(), at };
+            let bytes = fs::read(self.whole.join(&path)).expect("read succeeds");
+            for start in (0..bytes.len()).step_by(PAGE) {
+                let page = &bytes[start..bytes.len().min(start + PAGE)];
+                let within = usize::try_from(random.below(page.len() as u64)).expect("a page");
+                cases.push(case(Damage::BitFlip, start + within));
+                if page.iter().any(|byte| *byte != 0) {
+                    cases.push(case(Damage::ZeroedPage, start));
+                }
+                cases.push(case(Damage::Truncation, start));
+            }
+            if (1..PAGE).contains(&bytes.len()) {
+                // Small files have only one page, so flip bits in many of their bytes.
+                cases.extend((0..bytes.len()).step_by(7).map(|at| case(Damage::BitFlip, at)));
+                cases.push(case(Damage::Truncation, bytes.len() - 1));
+            }
+            cases.push(case(Damage::Deletion, 0));
+            if fs::read(self.older.join(&path)).is_ok_and(|older| older != bytes) {
+                cases.push(case(Damage::OlderCopy, 0));
+            }
+        }
+        for (kind, path) in [
+            ("the log", "log"),
+            ("the state", "state"),
+            ("the snapshots", "snapshots"),
+            ("the audit files", "audit"),
+        ] {
+            let path = PathBuf::from(path);
+            cases.push(Case { kind, damage: Damage::Deletion, path: path.clone(), at: 0 });
+            cases.push(Case { kind, damage: Damage::OlderCopy, path, at: 0 });
+        }
+        let path = PathBuf::new();
+        cases.push(Case { kind: "the whole disk", damage: Damage::OlderCopy, path, at: 0 });
+        cases
+    }
+
+    /// Applies the damage to a copy of the member's files.
+    pub(super) fn damage(&self, case: &Case) {
+        self.restore();
+        let dir = self.cluster.dir(VICTIM);
+        let (path, older) = (dir.join(&case.path), self.older.join(&case.path));
+        let change = |change: &dyn Fn(&mut Vec<u8>)| {
+            let mut bytes = fs::read(&path).expect("read succeeds");
+            change(&mut bytes);
+            fs::write(&path, bytes).expect("write succeeds");
+        };
+        match case.damage {
+            Damage::BitFlip => change(&|bytes| bytes[case.at] ^= 1 << (case.at % 8)),
+            Damage::ZeroedPage => change(&|bytes| {
+                let end = bytes.len().min(case.at + PAGE);
+                bytes[case.at..end].fill(0);
+            }),
+            Damage::Truncation => change(&|bytes| bytes.truncate(case.at)),
+            Damage::Deletion if path.is_dir() => {
+                fs::remove_dir_all(&path).expect("removal succeeds")
+            }
+            Damage::Deletion => fs::remove_file(&path).expect("removal succeeds"),
+            Damage::OlderCopy if path.is_dir() => {
+                fs::remove_dir_all(&path).expect("removal succeeds");
+                copy(&older, &path);
+            }
+            Damage::OlderCopy => drop(fs::copy(&older, &path).expect("it copies")),
+        }
+    }
+
+    pub(super) fn restore(&self) {
+        let dir = self.cluster.dir(VICTIM);
+        let _ = fs::remove_dir_all(&dir);
+        copy(&self.whole, &dir);
+    }
+
+    /// Returns a failure verdict if the corrupted log opens but has lost or changed a vote or an
+    /// entry.
+    pub(super) fn log_verdict(&self) -> Option<Verdict> {
+        let dir = self.cluster.dir(VICTIM);
+        let found = Promised::of(&dir, &dir.with_extension("scratch"))?;
+        if found.vote < self.promised.vote || found.last < self.promised.last {
+            return Some(Verdict::Forgot);
+        }
+        let other = |entry: &wal::Entry| {
+            self.promised.entries.get(&entry.index).is_some_and(|right| right != entry)
+        };
+        let wrong = found.entries.values().find(|entry| other(entry));
+        wrong.map(|entry| Verdict::Wrong(format!("entry {} has changed", entry.index)))
+    }
+
+    pub(super) async fn judge(&mut self, case: &Case) -> Verdict {
+        self.damage(case);
+        self.start().await
+    }
+
+    pub(super) async fn start(&mut self) -> Verdict {
+        let log_verdict = self.log_verdict();
+        let (victim, report) = match self.cluster.open(VICTIM).await {
+            Ok(opened) => opened,
+            Err(error) => return Verdict::Refused(name(&error)),
+        };
+        let verdict = match log_verdict {
+            Some(Verdict::Forgot) if report.doubted_by.is_some() => {
+                self.makes_good(&victim, &report).await
+            }
+            Some(skipped) => skipped,
+            None => self.takes_part(&victim, &report).await,
+        };
+        drop(victim);
+        self.cluster.kill(VICTIM);
+        verdict
+    }
+
+    /// Waits for the member's fence to lift, and checks that it has recovered its lost term and
+    /// entries by then.
+    async fn makes_good(&self, victim: &Replica, report: &RecoveryReport) -> Verdict {
+        until("the fence is lifted", || doubted_by(victim).is_none()).await;
+        let status = victim.status();
+        if status.term < self.promised.vote
+            || status.last_log_index.max(status.applied_index) < self.promised.last
+        {
+            return Verdict::Forgot;
+        }
+        let verdict = self.takes_part(victim, report).await;
+        if verdict == Verdict::Intact { Verdict::Repaired("after a doubt".into()) } else { verdict }
+    }
+
+    pub(super) async fn takes_part(&self, victim: &Replica, report: &RecoveryReport) -> Verdict {
+        let deadline = Instant::now() + TAKE_PART_MAX;
+        let agreed = tokio::select! {
+            agreed = self.agrees(victim, deadline) => agreed,
+            why = victim.fatal() => return Verdict::Refused(format!("stopped: {why}")),
+        };
+        let move_to_quarantine = |file: &str| {
+            let quarantine = self.cluster.dir(VICTIM).join("quarantine");
+            fs::read_dir(quarantine)
+                .into_iter()
+                .flatten()
+                .flatten()
+                .any(|entry| entry.file_name().to_string_lossy().ends_with(file))
+        };
+        let had_holes =
+            match agreed.as_ref().map(|_| leaves::mend(&victim.audit(), &self.leader.audit())) {
+                Some(Err(why)) => return Verdict::Wrong(why),
+                mended => mended == Some(Ok(true)),
+            };
+        match agreed {
+            None => Verdict::Hung,
+            Some(Some(why)) => Verdict::Wrong(format!("{why}, after {report:?}")),
+            Some(None) if report.quarantined.is_some() => {
+                Verdict::Repaired(format!("state {:?}", report.path))
+            }
+            Some(None) if move_to_quarantine(".snapshot") => {
+                Verdict::Repaired("snapshot put away".into())
+            }
+            Some(None) if report.trimmed_log_bytes > 0 => Verdict::Repaired("log trimmed".into()),
+            Some(None) if had_holes => Verdict::Repaired("leaves fetched".into()),
+            Some(None) => Verdict::Intact,
+        }
+    }
+
+    /// Compares the member's records with the leader's at the same log index, and describes any
+    /// difference. The outer `None` means that the member did not catch up in time.
+    pub(super) async fn agrees(
+        &self,
+        victim: &Replica,
+        deadline: Instant,
+    ) -> Option<Option<String>> {
+        while Instant::now() < deadline {
+            let (mine, theirs) = (victim.status().state_digest, self.leader.status().state_digest);
+            if mine.index == theirs.index {
+                let (found, right) = (records(victim), records(&self.leader));
+                return Some(if mine != theirs {
+                    Some(format!("{mine:?} is not {theirs:?}"))
+                } else if found != right {
+                    let other = found.iter().zip(&right).position(|(found, right)| found != right);
+                    let (count, of) = (found.len(), right.len());
+                    Some(format!("{count} of {of} records, another one at {other:?}"))
+                } else {
+                    None
+                });
+            }
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        None
+    }
+}
+
+/// Adds the files that an interrupted startup and an earlier quarantine leave behind, so that they
+/// are corrupted too.
+pub(super) fn leave_behind(whole: &Path, older: &Path) {
+    for dir in [whole, older] {
+        fs::write(dir.join("state/OPENING"), "1\n").expect("write succeeds");
+        let quarantine = dir.join("quarantine");
+        let state = quarantine.join("state-1000-gen-000001");
+        fs::create_dir_all(&state).expect("a directory");
+        fs::write(state.join("db"), [7; 100]).expect("write succeeds");
+    }
+    fs::write(whole.join("snapshots/aside-0.tmp"), [7; 100]).expect("write succeeds");
+}
+
+pub(super) fn records(replica: &Replica) -> Vec<model::Record> {
+    replica.read(|view| view.scan(&[], None, usize::MAX).expect("read succeeds"))
+}
+
+pub(super) fn name(error: &OpenError) -> String {
+    let text = format!("{error:?}");
+    text.split(|c: char| !c.is_alphanumeric()).next().unwrap_or_default().to_owned()
+}

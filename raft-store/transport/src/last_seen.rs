@@ -1,0 +1,66 @@
+//! Tracks when data last arrived from each member, on any connection.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::channel::NodeId;
+
+#[derive(Debug, Default)]
+pub(crate) struct Heard(Mutex<HashMap<NodeId, Mark>>);
+
+/// One member's last-seen time. All connections to the member share it through clones.
+#[derive(Clone, Debug)]
+pub(crate) struct Mark {
+    /// When data first arrived from the member.
+    first: Instant,
+    /// The last-seen time, in milliseconds since the member was first seen.
+    millis: Arc<AtomicU64>,
+}
+
+impl Heard {
+    /// Records that `node` was seen just now, and returns a handle for further updates.
+    pub(crate) fn mark(&self, node: NodeId) -> Mark {
+        let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let first = || Mark { first: Instant::now(), millis: Arc::default() };
+        let mark = marks.entry(node).or_insert_with(first).clone();
+        mark.now();
+        mark
+    }
+
+    pub(crate) fn last(&self, node: NodeId) -> Option<Instant> {
+        let marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mark = marks.get(&node)?;
+        Some(mark.first + Duration::from_millis(mark.millis.load(Ordering::Relaxed)))
+    }
+}
+
+impl Mark {
+    pub(crate) fn now(&self) {
+        let millis = u64::try_from(self.first.elapsed().as_millis()).unwrap_or(u64::MAX);
+        self.millis.store(millis, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn all_connections_of_a_member_have_one_mark() {
+        let heard = Heard::default();
+        assert_eq!(heard.last(1), None);
+        let (one, other) = (heard.mark(1), heard.mark(1));
+        tokio::time::advance(Duration::from_secs(5)).await;
+        one.now();
+        let last = heard.last(1).unwrap();
+        assert_eq!(last, Instant::now());
+        tokio::time::advance(Duration::from_secs(5)).await;
+        assert_eq!(heard.last(1), Some(last), "it is silent since");
+        other.now();
+        assert_eq!(heard.last(1), Some(Instant::now()));
+    }
+}

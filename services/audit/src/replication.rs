@@ -1,0 +1,206 @@
+//! Keeps a full copy of the audit log on every member. A member that joined from a snapshot or
+//! detected corruption fetches the missing leaves from its peers.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::atomic::Ordering;
+
+use merkle_log::Subtree;
+use model::AuditCopies;
+use model_types::NodeId;
+use pipeline::{ChangeCluster, Error, Invocation};
+use raft_store::Stretch;
+
+use crate::metrics::MISSING;
+use crate::peer_protocol::{Message, Reply, Report, Reports};
+use crate::service::{Ledger, lock};
+
+const PART_BYTES: usize = 1 << 20;
+const BORROWED_BYTES: usize = 16 << 20;
+
+impl Ledger {
+    pub(crate) async fn report(&self) -> Result<Report, Error> {
+        let missing = self.with_files(|files| Ok(files.holes(files.kept()))).await?;
+        MISSING.set(missing.iter().map(|hole| hole.end - hole.start).sum::<u64>());
+        Ok(Report { missing, floor: self.floor(), failures: lock(&self.shared.failures).clone() })
+    }
+
+    /// The index below which this node has no disk space for audit leaves.
+    pub(crate) fn floor(&self) -> u64 {
+        self.shared.floor.load(Ordering::Relaxed).max(self.shared.dropped.load(Ordering::Relaxed))
+    }
+
+    pub(crate) async fn holds(&self, leaf: u64) -> Result<bool, Error> {
+        self.with_files(move |files| Ok(files.holes(leaf..leaf + 1).is_empty())).await
+    }
+
+    pub(crate) async fn reports(&self) -> Result<Reports, Error> {
+        let mut all = vec![(self.local.node_id(), Some(self.report().await?))];
+        for (node, reply) in self.ask_others(&Message::Report).await? {
+            all.push((
+                node,
+                if let Some(Reply::Report(report)) = reply { Some(report) } else { None },
+            ));
+        }
+        all.sort_by_key(|(node, _)| *node);
+        Ok(all)
+    }
+
+    /// Refreshes the leader's cache of member reports, so that status requests need not wait for an
+    /// unreachable member.
+    pub(crate) async fn gather_reports(&self) -> Result<(), Error> {
+        let reports = if self.local.is_leader() { self.reports().await? } else { Vec::new() };
+        *lock(&self.shared.reports) = reports;
+        Ok(())
+    }
+
+    /// Returns the audit leaves that each member is missing. `None` unless this node is the leader
+    /// and has collected reports.
+    pub fn copies(&self) -> Option<AuditCopies> {
+        let (minimum, reports) = (self.log().ok()?.0.minimum, lock(&self.shared.reports).clone());
+        let missing = reports
+            .into_iter()
+            .filter_map(|(node, report)| Some((node, report?.missing)))
+            .collect();
+        Some(AuditCopies { minimum, missing }).filter(|copies| !copies.missing.is_empty())
+    }
+
+    /// Serves audit leaves to a peer, working backwards from the end of `range` until a gap or the
+    /// size limit.
+    pub(crate) async fn part(&self, range: Range<u64>) -> Result<Reply, Error> {
+        self.with_files(move |files| {
+            let mut bytes = 0;
+            let held = files.stretches(range).rev().map_while(Result::ok).take_while(|stretch| {
+                bytes += stretch.bundle.len();
+                bytes <= PART_BYTES
+            });
+            Ok(Reply::Leaves(held.collect()))
+        })
+        .await
+    }
+
+    /// Fetches missing audit leaves from peers, newest first. Returns whether some could not be
+    /// fetched.
+    pub(crate) async fn back_fill(&self) -> Result<bool, Error> {
+        let (mut others, mut is_left) = (self.others()?, false);
+        // Try the leader last, because it is the busiest node.
+        others.sort_by_key(|node| Some(*node) == self.local.leader());
+        for Range { start, mut end } in self.report().await?.missing.into_iter().rev() {
+            let mut refusals = 0;
+            loop {
+                let wanted = start
+                    .max(self.shared.floor.load(Ordering::Relaxed))
+                    .max(self.replica.audit().kept().start)..end;
+                if wanted.is_empty() {
+                    break;
+                }
+                if refusals == others.len() {
+                    // No peer has the end of this segment. Continue with the previous segment,
+                    // which can be verified against its own root hash.
+                    (end, refusals, is_left) =
+                        (self.replica.audit().segment_of(end - 1).start, 0, true);
+                } else if let Some(first) = self.fetch(others[0], wanted).await {
+                    (end, refusals) = (first, 0);
+                } else {
+                    others.rotate_left(1);
+                    refusals += 1;
+                }
+            }
+        }
+        Ok(is_left)
+    }
+
+    /// Fetches and stores the end of the `wanted` range from one peer. Returns the index of the
+    /// first stored leaf.
+    async fn fetch(&self, from: NodeId, wanted: Range<u64>) -> Option<u64> {
+        let Reply::Leaves(part) = self.ask(from, &Message::Leaves(wanted.clone())).await? else {
+            return None;
+        };
+        let first = part
+            .iter()
+            .try_fold(wanted.end, |end, stretch| (stretch.end() == end).then_some(stretch.first));
+        let first = first.filter(|first| wanted.contains(first))?;
+        let kept = self.with_files(move |files| files.fill(&part)).await;
+        kept.inspect_err(
+            |why| tracing::error!(%from, %why, "could not store audit leaves fetched from a peer"),
+        )
+        .ok()
+        .map(|()| first)
+    }
+
+    /// Fetches audit leaves starting at `first` that this node deleted for lack of space. They are
+    /// verified backwards from the end of their segment, and are not stored.
+    pub(crate) async fn borrow(&self, first: u64) -> Result<VecDeque<Stretch>, Error> {
+        let level = self.log()?.1.segment_level;
+        let segment = Subtree { level, index: first >> level };
+        let mut root = self.with_files(move |files| files.hash_of(segment)).await?;
+        let (Range { start, mut end }, mut taken, mut bytes) =
+            (segment.leaves(), VecDeque::new(), 0);
+        'members: for from in self.others()? {
+            while let Some(Reply::Leaves(part)) = self.ask(from, &Message::Leaves(first..end)).await
+                && !part.is_empty()
+            {
+                for stretch in part {
+                    if !(first..end).contains(&stretch.first)
+                        || stretch.end() != end
+                        || stretch.before.size() != stretch.first - start
+                        || stretch.tree_before(end).root() != root
+                    {
+                        continue 'members;
+                    }
+                    (end, root) = (stretch.first, stretch.before.root());
+                    bytes += stretch.bundle.len();
+                    taken.push_front(stretch);
+                    while let Some(newest) = taken.pop_back_if(|_| bytes > BORROWED_BYTES) {
+                        bytes -= newest.bundle.len();
+                    }
+                }
+                if end == first {
+                    return Ok(taken);
+                }
+            }
+        }
+        Err(Error::WrongState(
+            format!("no reachable member has leaf {first} of the audit log").into(),
+        ))
+    }
+
+    /// Returns the first index at or after `leaf` that some member may still have, skipping leaves
+    /// that all members have lost.
+    pub(crate) async fn end_of_loss(&self, leaf: u64) -> Result<u64, Error> {
+        if self.holds(leaf).await? {
+            return Ok(leaf);
+        }
+        let end_of_hole =
+            |report: Report| Some(report.missing.iter().find(|hole| hole.contains(&leaf))?.end);
+        let ends =
+            self.reports().await?.into_iter().map(|(_, report)| report.and_then(end_of_hole));
+        Ok(ends.min().flatten().unwrap_or(leaf))
+    }
+
+    /// Rejects the removal of a member that has the only known copy of some audit leaves.
+    pub async fn check_spared(
+        &self,
+        invocation: &mut Invocation,
+        node: NodeId,
+    ) -> Result<(), Error> {
+        if !self.local.is_audited()
+            || (node != self.local.node_id() && self.report().await?.missing.is_empty())
+        {
+            return Ok(());
+        }
+        self.requests.authorize::<ChangeCluster>(invocation).await?.spend();
+        let reports = self.reports().await?;
+        let lacks =
+            |report: &Report, leaf: u64| report.missing.iter().any(|hole| hole.contains(&leaf));
+        let known = || reports.iter().filter_map(|(id, report)| Some((*id, report.as_ref()?)));
+        let mut edges =
+            known().flat_map(|(_, report)| &report.missing).flat_map(|hole| [hole.start, hole.end]);
+        let is_alone = |leaf: &u64| {
+            known().filter(|(_, report)| !lacks(report, *leaf)).map(|(id, _)| id).eq([node])
+        };
+        edges.find(is_alone).map_or(Ok(()), |leaf| {
+            Err(Error::WrongState(format!("only node {node} has leaf {leaf} of the audit log: wait until it is copied, or use `force`").into()))
+        })
+    }
+}

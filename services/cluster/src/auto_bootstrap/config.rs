@@ -1,0 +1,238 @@
+//! The auto-bootstrap configuration that all expected members share: a secret, and the admission
+//! grant under which they bootstrap, join and rejoin.
+//!
+//! A node is admitted if it knows the secret and is reachable at the configured address of a member
+//! that is not responding. Removing a member manually revokes the grant and ends automatic
+//! admission.
+
+use crypto::shared_secret::join_token;
+use std::collections::{BTreeMap, BTreeSet};
+
+use crypto::shared_secret::{SharedSecret, UNTIL_REVOKED_MS};
+use model::{Change, CreateJoinToken, GrantJoins};
+use model_types::{Lineage, MemberRole, Span, Time, TokenId};
+use pipeline::{NoEntropy, Seams};
+use thiserror::Error;
+use tokio::sync::watch;
+use trust::{
+    AdmissionGrant, GrantStatement, Operators, Pinned, Refused, Signature, Statement, Voucher,
+};
+use zeroize::Zeroizing;
+
+/// Peer addresses of the expected members, by name.
+pub type Expected = BTreeMap<String, String>;
+
+/// A node's auto-bootstrap configuration.
+#[derive(Debug)]
+pub struct Installation {
+    secret: SharedSecret,
+    /// The expected members. The list is reloaded while the node runs.
+    expected: watch::Receiver<Expected>,
+    authorized: Option<Authorized>,
+    seams: Seams,
+}
+
+/// The admission grant and certificate names that operators signed before deployment.
+#[derive(Clone, Debug)]
+pub struct Authorized {
+    pub operators: Operators,
+    pub grant: AdmissionGrant,
+    /// Host names allowed in every member's certificate. If empty, the configured names are used.
+    pub names: BTreeSet<String>,
+    pub names_signatures: Vec<Signature>,
+}
+
+/// Returns the ID of the join token that auto-bootstrap uses to admit members.
+pub fn installation_token(lineage: Lineage) -> TokenId {
+    TokenId(join_token(&lineage.0))
+}
+
+/// The parameters of a new cluster: its lineage, its operators and their admission grant.
+pub(crate) struct Charter {
+    pub(crate) pinned: Pinned,
+    grant: AdmissionGrant,
+    statement: GrantStatement,
+}
+
+/// Why the auto-bootstrap configuration cannot be used to create a cluster.
+#[derive(Debug, Error)]
+pub enum NoCharter {
+    #[error("the grant's statement: {0}")]
+    Statement(trust::Undecodable),
+    #[error(transparent)]
+    Operators(#[from] trust::NoOperators),
+    #[error("the grant: {0}")]
+    Grant(Refused),
+    #[error("the names in the grant: {0}")]
+    Names(Refused),
+    #[error("the grant was made with another shared secret")]
+    OtherSecret,
+    #[error("the grant has expired: have the operators sign another")]
+    Expired,
+    #[error(transparent)]
+    Random(#[from] NoEntropy),
+}
+
+impl Installation {
+    pub fn new(
+        secret: SharedSecret,
+        expected: watch::Receiver<Expected>,
+        authorized: Option<Authorized>,
+        seams: Seams,
+    ) -> Self {
+        Self { secret, expected, authorized, seams }
+    }
+
+    pub(crate) fn seams(&self) -> &Seams {
+        &self.seams
+    }
+
+    pub(crate) fn expected(&self) -> Expected {
+        self.expected.borrow().clone()
+    }
+
+    /// Returns a digest of the expected members and the operators. Nodes bootstrap together only if
+    /// their digests match.
+    pub(crate) fn expects(&self) -> [u8; 32] {
+        let expected = self.expected.borrow();
+        let names: Vec<&[u8]> = expected.keys().map(String::as_bytes).collect();
+        let operators = self.authorized.as_ref().map(|Authorized { operators, grant, .. }| {
+            [trust::encode(operators), grant.statement.clone()].concat()
+        });
+        let names = crypto::digest::sha256_parts(&names);
+        crypto::digest::sha256_parts(&[&names, &operators.unwrap_or_default()])
+    }
+
+    /// Returns whether `other` has the same secret, expected members and operators.
+    pub fn is_as(&self, other: &Self) -> bool {
+        let same = |parts: &[&[u8]]| crypto::digest::equal(&self.tag(parts), &other.tag(parts));
+        same(&[b"same"]) && self.expects() == other.expects()
+    }
+
+    pub(crate) fn tag(&self, parts: &[&[u8]]) -> [u8; 32] {
+        self.secret.tag(parts)
+    }
+
+    /// Returns the join token in the form sent to the cluster. `operators` is the digest of the
+    /// operator keys when the token was created.
+    pub(crate) fn shown(&self, lineage: Lineage, operators: &[u8; 32]) -> Zeroizing<String> {
+        let id = installation_token(lineage);
+        let secret = self.secret.join_secret(&lineage.0);
+        let operators = hex::encode(operators);
+        Zeroizing::new(format!("sj.{id}.{}.{lineage}.{operators}", secret.as_str()))
+    }
+
+    /// Returns the join token with the admission grant's private key appended.
+    pub(crate) fn ticket(&self, lineage: Lineage, operators: &[u8; 32]) -> Zeroizing<String> {
+        let shown = self.shown(lineage, operators);
+        let seed = self.secret.admitting_seed(&lineage.0);
+        Zeroizing::new(format!("{}.{}", shown.as_str(), hex::encode(seed.as_slice())))
+    }
+
+    /// Verifies and returns the certificate names that operators signed, if any.
+    pub(crate) fn signed_names(
+        &self,
+        pinned: &Pinned,
+    ) -> Result<Option<BTreeSet<String>>, Refused> {
+        let Some(files) = self.authorized.as_ref().filter(|it| !it.names.is_empty()) else {
+            return Ok(None);
+        };
+        pinned.verify_names(&files.names, &files.names_signatures)?;
+        Ok(Some(files.names.clone()))
+    }
+
+    /// Returns the verified bootstrap parameters. If operators supplied no grant, one is signed
+    /// with an operator key derived from the shared secret.
+    pub(crate) fn charter(&self) -> Result<Charter, NoCharter> {
+        let (pinned, grant) = if let Some(Authorized { operators, grant, .. }) = &self.authorized {
+            let statement: GrantStatement =
+                trust::decode(&grant.statement).map_err(NoCharter::Statement)?;
+            operators.check()?;
+            (Pinned::first(statement.lineage, operators.clone()), grant.clone())
+        } else {
+            self.on_the_spot(Lineage(self.seams.id()?))
+        };
+        let statement = pinned.verify_grant(&grant).map_err(NoCharter::Grant)?;
+        self.signed_names(&pinned).map_err(NoCharter::Names)?;
+        let lineage = statement.lineage;
+        if statement.key != self.secret.admitting(&lineage.0).public().0
+            || statement.token != installation_token(lineage)
+        {
+            return Err(NoCharter::OtherSecret);
+        }
+        if statement.expires_at <= self.seams.now() {
+            return Err(NoCharter::Expired);
+        }
+        Ok(Charter { pinned, grant, statement })
+    }
+
+    fn on_the_spot(&self, lineage: Lineage) -> (Pinned, AdmissionGrant) {
+        let operator = self.secret.operator(&lineage.0);
+        let operators = Operators { keys: vec![operator.public().0], threshold: 1 };
+        let statement = self.statement(lineage).to_bytes();
+        let bytes = operator.sign(crypto::sign::GRANT, &statement).to_vec();
+        let signatures = vec![Signature { by: operator.public().0, bytes }];
+        (Pinned::first(lineage, operators), AdmissionGrant { statement, signatures })
+    }
+
+    /// Builds the statement of a grant that admits any expected member until it is revoked.
+    pub(crate) fn statement(&self, lineage: Lineage) -> GrantStatement {
+        GrantStatement {
+            lineage,
+            token: installation_token(lineage),
+            key: self.secret.admitting(&lineage.0).public().0,
+            name: None,
+            name_pattern: None,
+            zone: None,
+            role: MemberRole::Voter,
+            uses: u32::MAX,
+            expires_at: Time(UNTIL_REVOKED_MS),
+        }
+    }
+
+    /// Returns whether the only operator key is the one derived from the shared secret.
+    pub(crate) fn made(&self, lineage: Lineage, operators: &Operators) -> bool {
+        operators.keys == [self.secret.operator(&lineage.0).public().0]
+    }
+
+    pub(crate) fn operator(&self, lineage: Lineage) -> crypto::sign::OperatorKey {
+        self.secret.operator(&lineage.0)
+    }
+
+    /// Returns the state changes that create the join token and attach its admission grant.
+    pub(crate) fn admit_by(
+        &self,
+        pinned: &Pinned,
+        grant: &AdmissionGrant,
+        statement: &GrantStatement,
+    ) -> (CreateJoinToken, GrantJoins) {
+        let shown = self.shown(pinned.lineage, &pinned.operators.digest());
+        let token = CreateJoinToken {
+            id: statement.token,
+            digest: crypto::sha256(shown.as_bytes()),
+            name: statement.name.clone(),
+            name_pattern: statement.name_pattern.clone(),
+            zone: statement.zone.clone(),
+            role: statement.role,
+            uses: statement.uses,
+            ttl: Span(statement.expires_at.0.saturating_sub(self.seams.now().0)),
+        };
+        let grant = GrantJoins { token: statement.token, grant: grant.clone() };
+        (token, grant)
+    }
+}
+
+impl Charter {
+    /// Signs the first member's statement with the admission grant's key.
+    pub(crate) fn vouch(&self, installation: &Installation, member: &Statement) -> Vec<Signature> {
+        let key = installation.secret.admitting(&self.pinned.lineage.0);
+        let signature = key.sign(crypto::sign::GRANTED_MEMBER, &member.to_bytes()).to_vec();
+        let voucher = Voucher { grant: self.grant.clone(), signature };
+        vec![Signature { by: self.statement.key, bytes: trust::encode(&voucher) }]
+    }
+
+    pub(crate) fn admits(&self, installation: &Installation) -> [Change; 2] {
+        let (token, grant) = installation.admit_by(&self.pinned, &self.grant, &self.statement);
+        [token.into(), grant.into()]
+    }
+}

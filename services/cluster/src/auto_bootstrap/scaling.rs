@@ -1,0 +1,142 @@
+//! Scales down by removing automatically admitted members that the configuration no longer lists.
+//!
+//! A member is removed only if it is unreachable or draining, a majority of the remaining members'
+//! configurations omit it, and the cluster keeps its quorum. Manually admitted members must be
+//! removed manually.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use model::{Member, SetStanding, Standing, view};
+use model_types::{NodeId, TokenId};
+use pipeline::Error;
+use tokio::time::Instant;
+use trust::{GrantStatement, Signature, Voucher};
+
+use super::admission::Unattended;
+use crate::handles::Handles;
+use crate::membership::members::{Loss, loses};
+use crate::peer::client::Messenger;
+use crate::protocol::{Errand, Message, Phase, Reply, ScalingErrand};
+use crate::status::poller::{FAN_OUT, Surveyor};
+
+const LOOK: Duration = Duration::from_secs(3);
+const PATIENCE: Duration = Duration::from_secs(5);
+const ANSWERS: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Debug)]
+pub(crate) struct Scaling {
+    pub(crate) handles: Handles,
+    pub(crate) messenger: Messenger,
+    pub(crate) surveyor: Surveyor,
+    pub(crate) unattended: Unattended,
+}
+
+/// Why a member can be removed. Unreachable members go first, because removing them restores fault
+/// tolerance.
+#[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
+enum Absence {
+    Silent,
+    Draining,
+}
+
+impl Scaling {
+    /// Background task that removes members missing from the configuration while this node is the
+    /// leader.
+    pub(crate) async fn keep(self) {
+        loop {
+            tokio::time::sleep(LOOK).await;
+            if self.handles.local.is_leader()
+                && let Err(error) = self.remove_unexpected().await
+            {
+                tracing::debug!(%error, "the scale-down check failed; will retry");
+            }
+        }
+    }
+
+    /// Returns whether auto-bootstrap is configured, so that the configuration determines the
+    /// membership.
+    pub(crate) fn is_configured(&self) -> bool {
+        self.unattended.installation().is_some()
+    }
+
+    /// Whether this leader is about to remove the node.
+    pub(crate) async fn will_remove(&self, node: NodeId) -> Result<bool, Error> {
+        Ok(self.removable().await?.iter().any(|(_, member)| member.node == node))
+    }
+
+    async fn remove_unexpected(&self) -> Result<(), Error> {
+        for (absence, Member { node, name, .. }) in self.removable().await? {
+            match loses(&self.surveyor.survey().await?.halves, node) {
+                // The member is stopping anyway, so keeping it as a voter would not preserve any
+                // fault tolerance.
+                None | Some(Loss::Margin) => {}
+                Some(why @ (Loss::LastVoter | Loss::Quorum)) => {
+                    tracing::warn!(%node, %why, "cannot remove a member that is no longer in the configuration");
+                    continue;
+                }
+            }
+            // Change the Raft membership first. That may need the member's acknowledgement, and
+            // marking it as removed disconnects it.
+            if absence == Absence::Draining {
+                let removed = self.handles.replica.remove(node, Instant::now() + PATIENCE).await;
+                removed.map_err(|error| Error::WrongState(error.to_string().into()))?;
+            }
+            let change = SetStanding { node, standing: Standing::Removed };
+            self.handles.system.commit(change, Instant::now() + PATIENCE).await?;
+            tracing::info!(%node, name, "removed a member that is no longer in the configuration");
+            // Remove one member per round, so that the next is checked against the new membership.
+            break;
+        }
+        Ok(())
+    }
+
+    /// The members to remove, in order.
+    async fn removable(&self) -> Result<Vec<(Absence, Member)>, Error> {
+        let Some(expected) = self.unattended.expected_names() else { return Ok(Vec::new()) };
+        let members = self.handles.local.read(|view| view::present_members(view))?;
+        let (total, token) = (members.len(), self.unattended.token());
+        let unexpected = members.into_iter().filter(|member| {
+            member.node != self.handles.local.node_id()
+                && !expected.contains(&member.name)
+                && came_by(token, &member.signatures)
+        });
+        let checks = unexpected
+            .map(|member| async move { Some((self.absence(member.node).await?, member)) });
+        let mut leaving: Vec<_> = join_all(checks).await.into_iter().flatten().collect();
+        if leaving.is_empty() {
+            return Ok(leaving);
+        }
+        let ask = || Errand::Scaling(ScalingErrand::Expected);
+        let mut files: Vec<(NodeId, Vec<String>)> =
+            self.messenger.errand_to_others(ask, FAN_OUT).await;
+        files.push((self.handles.local.node_id(), expected));
+        // Ignore the configuration of departing members: Kubernetes does not update the files of a
+        // terminating pod.
+        files.retain(|(node, _)| leaving.iter().all(|(_, member)| member.node != *node));
+        let remaining = total - leaving.len();
+        leaving.retain(|(_, member)| {
+            files.iter().filter(|(_, names)| !names.contains(&member.name)).count() > remaining / 2
+        });
+        leaving.sort_by_key(|(absence, _)| *absence);
+        Ok(leaving)
+    }
+
+    async fn absence(&self, node: NodeId) -> Option<Absence> {
+        match self.messenger.call(node, &Message::Status, ANSWERS).await {
+            Ok(Reply::Status(status)) if status.phase == Phase::Draining => Some(Absence::Draining),
+            Ok(_) => None,
+            Err(_) => Some(Absence::Silent),
+        }
+    }
+}
+
+/// Returns whether a member was admitted under this join token's admission grant.
+fn came_by(token: TokenId, signatures: &[Signature]) -> bool {
+    signatures.iter().any(|signature| {
+        trust::decode::<Voucher>(&signature.bytes)
+            .ok()
+            .and_then(|voucher| trust::decode::<GrantStatement>(&voucher.grant.statement).ok())
+            .is_some_and(|statement| statement.token == token)
+    })
+}

@@ -1,0 +1,327 @@
+//! Hands an auto-bootstrapped cluster over to its operators: issues the first API token, and
+//! replaces the operator key derived from the shared secret with their own keys.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crypto::sign::{GRANT, OPERATORS};
+use model::{ClaimFirstToken, ReplaceFirstToken, RotateOperators, view};
+use model_types::{ClusterId, Lineage, NodeId};
+use pipeline::{Error, Minted, mint};
+use tokio::time::Instant;
+use trust::{
+    AdmissionGrant, KitStatement, Operators, OperatorsLink, OperatorsStatement, Pinned, Signature,
+    Statement,
+};
+use zeroize::Zeroizing;
+
+use super::admission::Unattended;
+use super::config::Installation;
+use crate::handles::Handles;
+use crate::membership::roster::Roster;
+use crate::peer::client::{Leader, Messenger};
+use crate::protocol::{ConditionErrand, Errand, TakeoverErrand};
+use crate::status::poller::FAN_OUT;
+
+const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_LIMIT: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// Lets operators take control of an auto-bootstrapped cluster.
+#[derive(Clone, Debug)]
+pub struct Takeover {
+    handles: Handles,
+    roster: Arc<Roster>,
+    messenger: Messenger,
+    unattended: Unattended,
+}
+
+/// The operator and admission status of an auto-bootstrapped cluster.
+#[derive(Clone, Debug)]
+pub struct Stewardship {
+    /// Whether the operator key is still the one derived from the shared secret.
+    pub made: bool,
+    pub operators: Operators,
+    /// Whether expected members are admitted automatically.
+    pub admits: bool,
+    /// The other expected members that are not yet serving as voters.
+    pub missing: Vec<String>,
+}
+
+/// The details that a client needs to connect to the cluster.
+#[derive(Clone, Debug)]
+pub struct Introduction {
+    pub node: NodeId,
+    pub cluster: ClusterId,
+    pub lineage: Lineage,
+    /// The certificates to trust, in PEM.
+    pub ca: String,
+    /// The API addresses of the members, with this node first.
+    pub addresses: Vec<String>,
+}
+
+/// The statements that operators sign to take over the cluster. A field is `None` if it needs no
+/// signature.
+#[derive(Clone, Debug)]
+pub struct Unsigned {
+    pub operators: Option<Vec<u8>>,
+    pub grant: Option<Vec<u8>>,
+}
+
+/// The operators' concatenated 64-byte signatures over each statement in [`Unsigned`].
+#[derive(Clone, Debug, Default)]
+pub struct Signed {
+    pub operators: Vec<u8>,
+    pub grant: Vec<u8>,
+}
+
+impl Takeover {
+    pub(crate) fn new(
+        handles: Handles,
+        roster: Arc<Roster>,
+        messenger: Messenger,
+        unattended: Unattended,
+    ) -> Self {
+        Self { handles, roster, messenger, unattended }
+    }
+
+    /// Returns the takeover status, or `None` if the cluster was bootstrapped manually.
+    pub async fn stewardship(&self) -> Result<Option<Stewardship>, Error> {
+        self.messenger.follow(Instant::now() + RETRY_LIMIT).await?;
+        if self.handles.local.read(|view| view::founding(view))?.is_none() {
+            return Ok(None);
+        }
+        let operators = self.roster.pinned().operators.clone();
+        let of_nobody = |installation: &Installation| {
+            installation.made(self.handles.local.lineage(), &operators)
+        };
+        let members = self.handles.local.read(|view| view::present_members(view))?;
+        let mut missing = self.unattended.expected_names().unwrap_or_default();
+        let request = || Errand::Condition(ConditionErrand::Settled);
+        let settled = self.messenger.errand_to_others(request, FAN_OUT).await;
+        let serves = |node| node == self.handles.local.node_id() || settled.contains(&(node, true));
+        missing.retain(|name| {
+            !members.iter().any(|member| member.name == *name && serves(member.node))
+        });
+        Ok(Some(Stewardship {
+            missing,
+            made: self.unattended.installation().is_some_and(of_nobody),
+            admits: self.unattended.admits()?.is_some(),
+            operators,
+        }))
+    }
+
+    /// Issues a new bootstrap token with every role and invalidates the previous one. Fails once
+    /// the bootstrap token has been used.
+    pub async fn first_token(&self) -> Result<Zeroizing<String>, Error> {
+        across_elections(|| async {
+            let Minted { id, text, digest } = mint(self.handles.local.seams(), "sr", "")?;
+            self.tell_leader(TakeoverErrand::FirstToken { id, digest }).await?;
+            Ok(text)
+        })
+        .await
+    }
+
+    pub fn introduction(&self) -> Result<Introduction, Error> {
+        self.handles.local.read(|view| {
+            let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
+            let mut members = view::present_members(view)?;
+            members.sort_by_key(|member| member.node != self.handles.local.node_id());
+            Ok(Introduction {
+                node: self.handles.local.node_id(),
+                cluster: cluster.id,
+                lineage: cluster.lineage,
+                ca: view::trusted_authorities(view)?.concat(),
+                addresses: members.into_iter().map(|member| member.api_address).collect(),
+            })
+        })
+    }
+
+    /// Returns the statements to sign to make `after` the cluster's operators. `renew` also
+    /// re-enables automatic admission.
+    pub async fn prepare(&self, after: Operators, renew: bool) -> Result<Unsigned, Error> {
+        after.check().map_err(|error| Error::Invalid(error.to_string().into()))?;
+        let none = || Error::WrongState("this cluster was bootstrapped manually".into());
+        let Stewardship { made, operators, admits, .. } =
+            self.stewardship().await?.ok_or_else(none)?;
+        let installation = self.unattended.installation().ok_or_else(none)?;
+        let changes = made && operators != after;
+        if !changes && !after.keys.iter().all(|key| operators.keys.contains(key)) {
+            let why = "that operator key does not belong to any of this cluster's operators";
+            return Err(Error::Invalid(why.into()));
+        }
+        let statement = self.handles.local.read(|view| {
+            let members = view::present_members(view)?.into_iter();
+            let members = members
+                .map(|member| OperatorsStatement::vouch(Statement::VOUCHED, &member.statement));
+            let kits = view::kits(view)?
+                .into_iter()
+                .map(|kit| OperatorsStatement::vouch(KitStatement::VOUCHED, &kit.statement));
+            let number = u32::try_from(view::operators_links(view)?.len()).unwrap_or(u32::MAX);
+            Ok::<_, Error>(OperatorsStatement {
+                lineage: self.handles.local.lineage(),
+                number: number.saturating_add(1),
+                before: operators,
+                after,
+                vouched: members.chain(kits).collect(),
+            })
+        })?;
+        let signs_grant = renew || (changes && admits);
+        Ok(Unsigned {
+            operators: changes.then(|| statement.to_bytes()),
+            grant: signs_grant
+                .then(|| installation.statement(self.handles.local.lineage()).to_bytes()),
+        })
+    }
+
+    /// Commits the statements from [`Takeover::prepare`] with the operators' signatures.
+    pub async fn take_over(&self, unsigned: Unsigned, signed: &Signed) -> Result<(), Error> {
+        let none = || Error::WrongState("this cluster was bootstrapped manually".into());
+        let installation = self.unattended.installation().ok_or_else(none)?;
+        let mut operators = self.roster.pinned().operators.clone();
+        let link = match unsigned.operators {
+            None => None,
+            Some(statement) => {
+                let read: OperatorsStatement = trust::decode(&statement)
+                    .map_err(|error| Error::Invalid(format!("the statement: {error}").into()))?;
+                let made = installation.operator(self.handles.local.lineage());
+                let by_made = Signature {
+                    by: made.public().0,
+                    bytes: made.sign(OPERATORS, &statement).to_vec(),
+                };
+                operators = read.after;
+                let keys = &operators.keys;
+                let mut signatures =
+                    trust::attribute(keys, OPERATORS, &statement, &signed.operators);
+                signatures.push(by_made);
+                Some(OperatorsLink { statement, signatures })
+            }
+        };
+        let grant = unsigned.grant.map(|statement| AdmissionGrant {
+            signatures: trust::attribute(&operators.keys, GRANT, &statement, &signed.grant),
+            statement,
+        });
+        let request = || TakeoverErrand::TakeOver { link: link.clone(), grant: grant.clone() };
+        across_elections(|| self.tell_leader(request())).await
+    }
+
+    async fn tell_leader(&self, errand: TakeoverErrand) -> Result<(), Error> {
+        match self.messenger.leader()? {
+            Leader::Here => self.answer(errand).await,
+            Leader::There(leader) => self.messenger.errand(leader, &Errand::TakeOver(errand)).await,
+        }
+    }
+
+    /// Handles a takeover RPC on the leader.
+    pub(crate) async fn answer(&self, errand: TakeoverErrand) -> Result<(), Error> {
+        match self.execute(errand).await {
+            // Takeover requests are safe to repeat. Report `NotLeader`, the only error that makes
+            // the sender retry.
+            Err(Error::OutcomeUnknown) => Err(Error::NotLeader { leader: None }),
+            outcome => outcome,
+        }
+    }
+
+    async fn execute(&self, errand: TakeoverErrand) -> Result<(), Error> {
+        let until = Instant::now() + PATIENCE;
+        match errand {
+            TakeoverErrand::FirstToken { id, digest } => {
+                self.handles.system.commit(ReplaceFirstToken { id, digest }, until).await?;
+            }
+            TakeoverErrand::TakeOver { link, grant } => {
+                self.handles.replica.barrier(until).await?;
+                let mut pinned = self.roster.pinned().as_ref().clone();
+                let applied = self.handles.local.read(|view| view::operators_links(view))?;
+                if let Some(link) = link.filter(|link| applied.last() != Some(link)) {
+                    let Pinned { lineage, number, operators, .. } = &pinned;
+                    trust::verify_link(*lineage, *number, operators, &link)
+                        .map_err(|refused| Error::Invalid(refused.to_string().into()))?;
+                    (pinned, _) = pinned.after(std::slice::from_ref(&link));
+                    let change = RotateOperators { link };
+                    self.handles.system.commit(change, until).await?;
+                    tracing::info!(
+                        "operators took over from the key derived from the shared secret"
+                    );
+                }
+                if let Some(grant) = grant {
+                    self.renew_grant(&pinned, &grant, until).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn renew_grant(
+        &self,
+        pinned: &Pinned,
+        grant: &AdmissionGrant,
+        until: Instant,
+    ) -> Result<(), Error> {
+        let installation = self.unattended.installation().ok_or_else(|| {
+            Error::Internal("the leader has no [bootstrap] in its configuration".into())
+        })?;
+        let statement = pinned
+            .verify_grant(grant)
+            .map_err(|refused| Error::Invalid(format!("the grant: {refused}").into()))?;
+        if statement != installation.statement(pinned.lineage) {
+            return Err(Error::Invalid(
+                "the grant does not match the [bootstrap] configuration".into(),
+            ));
+        }
+        self.unattended.end_grant(until).await?;
+        let (token, grant) = installation.admit_by(pinned, grant, &statement);
+        self.handles.system.commit(token, until).await?;
+        self.handles.system.commit(grant, until).await?;
+        Ok(())
+    }
+
+    /// Background task that records the first use of the bootstrap token, after which it cannot be
+    /// reissued.
+    pub(crate) async fn claim_first_token(self) {
+        loop {
+            self.handles.system.first_token_used().await;
+            let until = Instant::now() + PATIENCE;
+            // If this fails, the next use of the token triggers a retry.
+            if let Err(error) = self.handles.system.commit(ClaimFirstToken, until).await {
+                tracing::debug!(%error, "the first token is not marked as used yet");
+            }
+        }
+    }
+}
+
+/// Retries a request while there is no leader. Elections are likely just after bootstrap, when
+/// hosts are busy.
+async fn across_elections<T, F: Future<Output = Result<T, Error>>>(
+    request: impl Fn() -> F,
+) -> Result<T, Error> {
+    let deadline = Instant::now() + RETRY_LIMIT;
+    loop {
+        match request().await {
+            Err(Error::NotLeader { .. }) if Instant::now() < deadline => {}
+            outcome => return outcome,
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_outlasts_an_election_but_not_an_outage_or_a_rejection() {
+        let no_leader = Error::NotLeader { leader: None };
+        for (error, seconds, succeeds) in
+            [(&no_leader, 5, true), (&no_leader, 60, false), (&Error::Forbidden, 5, false)]
+        {
+            let end = Instant::now() + Duration::from_secs(seconds);
+            let request =
+                || async { if Instant::now() < end { Err(error.clone()) } else { Ok(()) } };
+            assert_eq!(
+                across_elections(request).await.is_ok(),
+                succeeds,
+                "{error} for {seconds} s"
+            );
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! The leader's validation of the host names in a member's certificate request. Clients that trust
+//! the CA accept the certificate holder as the owner of those names.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{BeginCertificateNames, CertificateNames, Member, SAFEGUARDS_FORMAT, view};
+use model_types::NodeId;
+use model_types::host::canonical;
+use pipeline::Error;
+use tokio::time::{Instant, sleep, timeout};
+use transport::BoxFuture;
+
+use super::names::{self, is_allowed, is_host_of, wanted};
+use crate::auto_bootstrap::Unattended;
+use crate::handles::Handles;
+use crate::membership::roster::Roster;
+use crate::peer::client::PATIENCE;
+use crate::peer::discovery::Whereabouts;
+
+const LOOK: Duration = Duration::from_secs(1);
+
+/// Connects to a node's public API as an ordinary client.
+pub trait ApiProbe: Debug + Send + Sync {
+    /// Returns the node ID that the API at `host:port` reports. The ID is not authenticated.
+    fn node_at<'a>(&'a self, host: &'a str, port: u16) -> BoxFuture<'a, Option<NodeId>>;
+}
+
+/// Node-local inputs for choosing and validating certificate names.
+#[derive(Clone, Debug)]
+pub struct Naming {
+    /// Additional names that clients use to reach this node, such as those of load balancers.
+    pub configured: Vec<String>,
+    pub probe: Arc<dyn ApiProbe>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Vetting {
+    pub(crate) handles: Handles,
+    pub(crate) roster: Arc<Roster>,
+    pub(crate) unattended: Unattended,
+    pub(crate) whereabouts: Whereabouts,
+    pub(crate) naming: Naming,
+}
+
+impl Vetting {
+    pub(super) async fn names_for(
+        &self,
+        node: NodeId,
+        asked: &[String],
+    ) -> Result<Vec<String>, Error> {
+        let members = self.handles.local.read(|view| view::present_members(view))?;
+        let member = members.iter().find(|member| member.node == node);
+        let member = member.ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
+        let mut names = wanted(&member.name, &member.api_address, asked);
+        let Some(allowed) = self.begun().await? else {
+            let has = |other: &Member, name: &str| {
+                other.node != node && other.name.eq_ignore_ascii_case(name)
+            };
+            names.retain(|name| !members.iter().any(|other| has(other, name)));
+            return Ok(names);
+        };
+        let mut given = Vec::new();
+        for name in names {
+            if is_allowed(&name, member, &allowed) || self.is_reached_at(&name, member).await? {
+                given.push(name);
+            }
+        }
+        Ok(given)
+    }
+
+    /// Checks that the member is reachable at `host`. Members report their own addresses, so the
+    /// claim needs verifying.
+    async fn is_reached_at(&self, host: &str, member: &Member) -> Result<bool, Error> {
+        let Member { node, api_address, peer_address, .. } = member;
+        if !is_host_of(host, api_address) {
+            return Ok(false);
+        }
+        // The leader can use the CA key anyway, so checking its own host would add no security.
+        if *node == self.handles.local.node_id() {
+            return Ok(true);
+        }
+        if is_host_of(host, peer_address) {
+            // Fail so that the member retries, since its DNS record may be new. With a certificate
+            // that omits its host, the member would report ready but clients would reject it.
+            let not_yet = || {
+                Error::WrongState(format!("node {node} is not reached at {peer_address}").into())
+            };
+            return self
+                .whereabouts
+                .reaches(*node, peer_address)
+                .await
+                .then_some(true)
+                .ok_or_else(not_yet);
+        }
+        let found = timeout(LOOK, self.naming.probe.node_at(host, names::port(api_address))).await;
+        Ok(found == Ok(Some(*node)))
+    }
+
+    /// Waits until the replicated state contains the allowlist of certificate names.
+    pub(crate) async fn begin(self) {
+        while !matches!(self.begun().await, Ok(Some(_))) {
+            sleep(LOOK).await;
+        }
+    }
+
+    /// Returns the allowlist of certificate names. The leader creates it if it is missing. Returns
+    /// `None` before state format 4.
+    pub(crate) async fn begun(&self) -> Result<Option<CertificateNames>, Error> {
+        let replica = &self.handles.replica;
+        let format = self.handles.local.state_format()?;
+        let written = replica.read(|view| view::certificate_names(view))?;
+        if written.is_some() || format < SAFEGUARDS_FORMAT {
+            return Ok(written);
+        }
+        let signed =
+            self.unattended.installation().map(|it| it.signed_names(&self.roster.pinned()));
+        let given = match signed {
+            Some(Ok(Some(signed))) => signed,
+            // Ignore names that this cluster's operators did not sign, and use the configured names
+            // instead.
+            Some(Ok(None) | Err(_)) | None => {
+                self.naming.configured.iter().filter_map(|name| canonical(name).ok()).collect()
+            }
+        };
+        let first = names::first(&given, &replica.read(|view| view::present_members(view))?);
+        self.handles.system.commit(BeginCertificateNames(first), Instant::now() + PATIENCE).await?;
+        Ok(replica.read(|view| view::certificate_names(view))?)
+    }
+}

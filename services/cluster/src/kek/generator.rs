@@ -1,0 +1,64 @@
+//! Generates a new KEK epoch, wrapped to every member and recovery kit.
+
+use std::collections::BTreeMap;
+
+use model::{KekEpoch, NewEpoch, ProposeEpoch, ProposeEscrowedEpoch};
+use model_types::{Epoch, KekId, KitId, NodeId};
+use pipeline::Error;
+use tokio::time::Instant;
+use wrapping::{Unwrapper, unserved};
+
+use super::observed_state::Facts;
+use crate::handles::Handles;
+
+/// The KEK wrapped to each recovery kit.
+pub(crate) type Escrow = BTreeMap<KitId, Vec<u8>>;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Maker {
+    handles: Handles,
+    unwrapper: Unwrapper,
+}
+
+impl Maker {
+    pub(crate) fn new(handles: Handles, unwrapper: Unwrapper) -> Self {
+        Self { handles, unwrapper }
+    }
+
+    /// Generates a KEK and wraps it to every verified member and recovery kit, ready to be proposed
+    /// as one change. Like every other node, this one imports its copy only after the commit.
+    pub(crate) async fn make(&self, facts: &Facts) -> Result<(NewEpoch, Escrow), Error> {
+        let (nodes, mut keys): (Vec<NodeId>, Vec<Vec<u8>>) = facts.recipients().into_iter().unzip();
+        keys.extend(facts.believed_kits.values().map(|kit| kit.public.clone()));
+        let (expected, kek) = (keys.len(), KekId(self.handles.local.seams().id()?));
+        let made =
+            self.unwrapper.slot().make_epoch(hsm::KekId(kek.0), keys).await.map_err(unserved)?;
+        if made.shares.len() != expected {
+            return Err(Error::Internal(
+                "the HSM returned the wrong number of wrapped KEKs".into(),
+            ));
+        }
+        let mut shares = made.shares.into_iter();
+        let epoch = NewEpoch {
+            epoch: Epoch(facts.cluster.latest_epoch.0 + 1),
+            kek,
+            shares: nodes.into_iter().zip(shares.by_ref()).collect(),
+            canary: made.canary,
+            made_by: self.handles.local.node_id(),
+        };
+        let escrow: BTreeMap<_, _> = facts.believed_kits.keys().copied().zip(shares).collect();
+        Ok((epoch, escrow))
+    }
+
+    pub(crate) async fn propose(&self, facts: &Facts, until: Instant) -> Result<KekEpoch, Error> {
+        let (epoch, escrow) = self.make(facts).await?;
+        let epoch = if escrow.is_empty() {
+            self.handles.system.commit(ProposeEpoch(epoch), until).await?
+        } else {
+            self.handles.system.commit(ProposeEscrowedEpoch { epoch, escrow }, until).await?
+        };
+        let (members, kits) = (facts.recipients().len(), facts.believed_kits.len());
+        tracing::info!(epoch = epoch.epoch.0, members, kits, "a new KEK is distributed");
+        Ok(epoch)
+    }
+}

@@ -1,0 +1,125 @@
+//! Verifies that recovery kits are signed by enough operators.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hsm::HsmError;
+use model::Kit;
+use model_types::KitId;
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+use trust::{KitStatement, Pinned, Refused};
+
+/// Caches the result of verifying the recovery kits against the current operator keys.
+#[derive(Debug, Default)]
+pub(crate) struct BelievedKits {
+    pinned: Option<Arc<Pinned>>,
+    records: Vec<Kit>,
+    kits: BTreeMap<KitId, KitStatement>,
+}
+
+impl BelievedKits {
+    /// Returns the verified recovery kits. Signatures are rechecked only when the kits or the
+    /// operators change.
+    pub(crate) fn of(
+        &mut self,
+        pinned: &Arc<Pinned>,
+        records: &[Kit],
+    ) -> BTreeMap<KitId, KitStatement> {
+        if self.pinned.as_ref() != Some(pinned) || self.records != records {
+            let kits = believed(pinned, records);
+            *self = Self { pinned: Some(Arc::clone(pinned)), records: records.to_vec(), kits };
+        }
+        self.kits.clone()
+    }
+}
+
+/// A recovery kit as shown in the cluster status.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct KitSummary {
+    pub id: KitId,
+    pub name: String,
+    pub threshold: u16,
+    pub shares: u16,
+    /// Whether the active KEK is wrapped to this kit, so that the kit can recover all keys.
+    pub escrowed: bool,
+}
+
+/// Returns the recovery kits that have enough operator signatures and a usable public key. Others
+/// are ignored, so an attacker who can write the state can neither add a kit nor block a KEK
+/// rotation with one.
+fn believed(pinned: &Pinned, kits: &[Kit]) -> BTreeMap<KitId, KitStatement> {
+    kits.iter()
+        .filter_map(|kit| match check_kit(pinned, kit) {
+            Ok(statement) => Some((statement.id, statement)),
+            Err(why) => {
+                tracing::debug!(%why, "ignoring an invalid recovery kit");
+                None
+            }
+        })
+        .collect()
+}
+
+/// Extracts a recovery kit's ID without verifying its signatures.
+pub(crate) fn kit_id(kit: &Kit) -> Option<KitId> {
+    trust::decode::<KitStatement>(&kit.statement).ok().map(|statement| statement.id)
+}
+
+/// Why the KEK cannot be wrapped to a recovery kit.
+#[derive(Debug, Error)]
+pub(crate) enum NoKit {
+    #[error(transparent)]
+    Unsigned(#[from] Refused),
+    #[error("its key: {0}")]
+    Key(HsmError),
+}
+
+pub(crate) fn check_kit(pinned: &Pinned, kit: &Kit) -> Result<KitStatement, NoKit> {
+    let statement = pinned.verify_kit(&kit.statement, &kit.signatures)?;
+    hsm::check_recipient(&statement.public).map_err(NoKit::Key)?;
+    Ok(statement)
+}
+
+/// Summarizes the verified recovery kits, including whether the active KEK is wrapped to each.
+pub(crate) fn kit_summaries(
+    pinned: &Pinned,
+    kits: &[Kit],
+    active: &BTreeMap<KitId, Vec<u8>>,
+) -> Vec<KitSummary> {
+    believed(pinned, kits)
+        .into_values()
+        .map(|KitStatement { id, name, threshold, shares, .. }| KitSummary {
+            id,
+            name,
+            threshold,
+            shares,
+            escrowed: active.contains_key(&id),
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crypto::kit::KitPrivate;
+    use model_types::Time;
+    use trust::Signature;
+
+    use super::*;
+    use crate::test_members::{LINEAGE, operators};
+
+    #[test]
+    fn a_kit_is_believed_as_soon_as_whoever_signed_for_it_is_an_operator() {
+        let (kit, (_, before), (keys, after)) =
+            (KitPrivate::generate().unwrap(), operators(1, 1), operators(1, 1));
+        let (id, public) = (KitId(kit.id()), kit.public().to_vec());
+        let name = "offsite".into();
+        let statement =
+            KitStatement { lineage: LINEAGE, id, name, public, threshold: 2, shares: 3 }.to_bytes();
+        let bytes = keys[0].sign(crypto::sign::KIT, &statement).to_vec();
+        let signatures = vec![Signature { by: keys[0].public().0, bytes }];
+        let records = [Kit { statement, signatures, pinned_at: Time(0) }];
+        let mut known = BelievedKits::default();
+        assert!(known.of(&Arc::new(before), &records).is_empty());
+        assert!(known.of(&Arc::new(after), &records).contains_key(&id));
+    }
+}

@@ -1,0 +1,157 @@
+//! Parses a join token on the joining node and uses it to authenticate the cluster.
+
+use crypto::sign::OperatorKey;
+use model::{Member, Standing};
+use model_types::{Lineage, TokenId};
+use thiserror::Error;
+use trust::{Operators, OperatorsLink, OperatorsStatement, Pinned, Refused};
+use zeroize::Zeroizing;
+
+/// A parsed join token: `sj.<id>.<secret>.<lineage>.<digest of the operators>`. A token with an
+/// admission grant has the grant's private key appended.
+#[derive(Debug)]
+pub(crate) struct Ticket {
+    pub(crate) id: TokenId,
+    pub(crate) lineage: Lineage,
+    operators: [u8; 32],
+    pub(crate) key: Option<OperatorKey>,
+}
+
+/// Why a joining node did not trust a server.
+#[derive(Debug, Error)]
+pub(crate) enum Unbelieved {
+    #[error("it does not belong to the cluster that the token names: {0}")]
+    Foreign(&'static str),
+    #[error("it lacks valid operator signatures: {0}")]
+    Unsigned(#[from] Refused),
+}
+
+impl Ticket {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let parts: Vec<_> = text.split('.').collect();
+        let (id, secret, lineage, digest, key) = match parts.as_slice() {
+            ["sj", id, secret, lineage, digest] => (id, secret, lineage, digest, None),
+            ["sj", id, secret, lineage, digest, seed] => {
+                let mut key = Zeroizing::new([0; 32]);
+                hex::decode_to_slice(seed, key.as_mut()).ok()?;
+                (id, secret, lineage, digest, Some(OperatorKey::from_seed(&key)))
+            }
+            _ => return None,
+        };
+        let mut operators = [0; 32];
+        hex::decode_to_slice(digest, &mut operators).ok()?;
+        if secret.is_empty() {
+            return None;
+        }
+        Some(Self { id: TokenId::parse(id)?, lineage: Lineage::parse(lineage)?, operators, key })
+    }
+
+    /// Returns the token text to send to the cluster, without the admission grant's private key.
+    pub(crate) fn shown(&self, text: &str) -> String {
+        let most = if self.key.is_some() { 5 } else { usize::MAX };
+        text.split('.').take(most).collect::<Vec<_>>().join(".")
+    }
+
+    /// Determines the current operators, starting from those named in the token and following the
+    /// chain of signed operator changes. If the token's operators were installed by such a change,
+    /// they all signed it, so the earlier statements that it endorses are trusted too.
+    pub(crate) fn pins(
+        &self,
+        operators: &Operators,
+        links: &[OperatorsLink],
+    ) -> Result<Pinned, Unbelieved> {
+        let named = |operators: &Operators| operators.digest() == self.operators;
+        let came = links
+            .iter()
+            .rev()
+            .filter_map(|link| trust::proved_link(self.lineage, link).ok())
+            .find(|statement| named(&statement.after));
+        let began = || {
+            let first = trust::decode::<OperatorsStatement>(&links.first()?.statement).ok()?;
+            named(&first.before).then(|| Pinned::first(self.lineage, first.before))
+        };
+        let pinned = match came {
+            Some(statement) => Some(Pinned::of_link(self.lineage, statement)),
+            None => began(),
+        };
+        let unchanged = || named(operators).then(|| Pinned::first(self.lineage, operators.clone()));
+        let pinned = pinned.or_else(unchanged);
+        let (pinned, stopped) =
+            pinned.ok_or(Unbelieved::Foreign("the token names other operators"))?.after(links);
+        if let Some(unfollowed) = stopped {
+            tracing::error!(number = unfollowed.number, "{unfollowed}");
+        }
+        Ok(pinned)
+    }
+
+    /// Checks that the operators signed the key that the server proved in the TLS handshake.
+    pub(crate) fn believe(
+        pinned: &Pinned,
+        member: &Member,
+        proved: &[u8],
+    ) -> Result<(), Unbelieved> {
+        let statement = member.verified(pinned)?;
+        if member.standing == Standing::Removed {
+            return Err(Unbelieved::Foreign("it was removed"));
+        }
+        if statement.identity != proved {
+            return Err(Unbelieved::Foreign("its key is not the one that the operators signed"));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the suffix that follows `sj.<id>.<secret>` in a join token.
+pub(crate) fn token_tail(pinned: &Pinned) -> String {
+    format!(".{}.{}", pinned.lineage, hex::encode(pinned.operators.digest()))
+}
+
+#[cfg(test)]
+mod tests {
+    use trust::Statement;
+
+    use super::*;
+    use crate::test_members::{LINEAGE, member, operators, statement};
+
+    fn ticket(pinned: &Pinned) -> Ticket {
+        let text = format!("sj.{}.c2VjcmV0{}", TokenId([3; 16]), token_tail(pinned));
+        Ticket::parse(&text).unwrap()
+    }
+
+    #[test]
+    fn a_join_token_names_the_cluster() {
+        let (_, pinned) = operators(1, 1);
+        let ticket = ticket(&pinned);
+        assert_eq!((ticket.id, ticket.lineage), (TokenId([3; 16]), LINEAGE));
+        assert_eq!(ticket.operators, pinned.operators.digest());
+        let tail = token_tail(&pinned);
+        for text in ["", "sj", "sj.x.y", "sr.00.00", &format!("sj.{}.{tail}", TokenId([3; 16]))] {
+            assert!(Ticket::parse(text).is_none(), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_server_is_believed_for_the_key_it_proved_and_nothing_else() {
+        let (keys, pinned) = operators(1, 1);
+        let (strangers, foreign) = operators(1, 1);
+        let ticket = ticket(&pinned);
+        let server = statement(1);
+        let signed = member(&server, &[&keys[0]]);
+        let believe = |operators: &Operators, member: &Member, proved: &[u8]| {
+            ticket
+                .pins(operators, &[])
+                .is_ok_and(|pinned| Ticket::believe(&pinned, member, proved).is_ok())
+        };
+        let ours = &pinned.operators;
+        assert!(believe(ours, &signed, &server.identity));
+        assert!(!believe(ours, &signed, &[2, 2]), "a stolen record, another key");
+        let imposter = member(&server, &[&strangers[0]]);
+        assert!(!believe(ours, &imposter, &server.identity), "signed by a stranger");
+        assert!(!believe(&foreign.operators, &imposter, &server.identity), "other operators");
+        let elsewhere = Statement { lineage: Lineage([9; 16]), ..server.clone() };
+        let elsewhere = member(&elsewhere, &[&keys[0]]);
+        assert!(!believe(ours, &elsewhere, &server.identity), "another lineage");
+        let removed = Member { standing: Standing::Removed, ..signed };
+        assert!(!believe(ours, &removed, &server.identity), "a removed member");
+    }
+}

@@ -1,0 +1,116 @@
+//! Join tokens. A token lets a node request membership. If operators signed an admission grant for
+//! the token, the node needs no further approval.
+
+use std::sync::Arc;
+
+use crypto::sign::GRANT;
+use model::{CreateJoinToken, GrantJoins, JoinToken, RevokeJoinToken, view};
+use model_types::limits::JOIN_TOKEN_USES_MAX;
+use model_types::{MemberRole, Span, TokenId};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, Minted, ReadCluster, Seen, mint};
+use serde::{Deserialize, Serialize};
+use trust::AdmissionGrant;
+use zeroize::Zeroizing;
+
+use super::parsed_token::token_tail;
+use crate::handles::Handles;
+use crate::membership::roster::Roster;
+use crate::membership::signature_error::unsigned;
+
+const TTL_MAX: Span = Span::from_hours(24 * 7);
+
+/// Creates, lists and revokes join tokens.
+#[derive(Clone, Debug)]
+pub struct JoinTokens {
+    handles: Handles,
+    roster: Arc<Roster>,
+}
+
+/// The parameters of a new join token.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct NewJoinToken {
+    pub name: Option<String>,
+    pub name_pattern: Option<String>,
+    pub zone: Option<String>,
+    pub role: MemberRole,
+    pub uses: u32,
+    pub ttl: Span,
+}
+
+impl JoinTokens {
+    pub(crate) fn new(handles: Handles, roster: Arc<Roster>) -> Self {
+        Self { handles, roster }
+    }
+
+    /// Creates a join token of the form `sj.<id>.<secret>.<lineage>.<operators>`.
+    pub async fn create(
+        &self,
+        invocation: &mut Invocation,
+        new: NewJoinToken,
+    ) -> Result<Changed<(JoinToken, Zeroizing<String>)>, Error> {
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        if new.uses == 0 || new.uses > JOIN_TOKEN_USES_MAX {
+            return Err(Error::Invalid(
+                format!("`uses` must be from 1 to {JOIN_TOKEN_USES_MAX}").into(),
+            ));
+        }
+        if new.ttl == Span(0) || new.ttl > TTL_MAX {
+            return Err(Error::Invalid("`ttl` must be at most 168h and greater than zero".into()));
+        }
+        let Minted { id, text, digest } =
+            mint(self.handles.local.seams(), "sj", &token_tail(&self.roster.pinned()))?;
+        let NewJoinToken { name, name_pattern, zone, role, uses, ttl } = new;
+        let new = CreateJoinToken { id, digest, name, name_pattern, zone, role, uses, ttl };
+        let made = self.handles.requests.commit(invocation, permit, new).await?;
+        Ok(made.map(|token| (token, text)))
+    }
+
+    pub async fn list(
+        &self,
+        invocation: &mut Invocation,
+    ) -> Result<Seen<Vec<(JoinToken, bool)>>, Error> {
+        self.handles
+            .requests
+            .read::<ReadCluster, _>(invocation, |view| {
+                let tokens = view::join_tokens(view)?.into_iter();
+                let granted = |token: JoinToken| {
+                    let granted = view::grant(view, token.id)?.is_some();
+                    Ok((token, granted))
+                };
+                tokens.map(granted).collect()
+            })
+            .await
+    }
+
+    /// Attaches an admission grant to a join token, so that holders of the grant's key can join
+    /// without approval. `signatures` is the concatenation of the operators' 64-byte signatures
+    /// over `statement`.
+    pub async fn grant(
+        &self,
+        invocation: &mut Invocation,
+        token: TokenId,
+        statement: Vec<u8>,
+        signatures: &[u8],
+    ) -> Result<Changed<()>, Error> {
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        let pinned = self.roster.pinned();
+        let signatures = trust::attribute(&pinned.operators.keys, GRANT, &statement, signatures);
+        let grant = AdmissionGrant { statement, signatures };
+        if let Err(refused) = pinned.verify_grant(&grant) {
+            tracing::warn!(%token, %refused, "rejected a grant that lacks valid operator signatures");
+            return Err(unsigned(&refused));
+        }
+        self.handles.requests.commit(invocation, permit, GrantJoins { token, grant }).await
+    }
+
+    /// Revokes a join token, which also disables its admission grant.
+    pub async fn revoke(
+        &self,
+        invocation: &mut Invocation,
+        id: TokenId,
+    ) -> Result<Changed<()>, Error> {
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        self.handles.requests.commit(invocation, permit, RevokeJoinToken { id }).await
+    }
+}

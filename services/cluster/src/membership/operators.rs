@@ -1,0 +1,103 @@
+//! Rotation of the operator keys.
+//!
+//! An operator builds and signs the change on their own machine, from data that this service
+//! returns. The leader and then every node verify the signatures before trusting the new keys.
+
+use std::sync::Arc;
+
+use crypto::sign::OPERATORS;
+use model::{RotateOperators, view};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadCluster, Seen};
+use serde::{Deserialize, Serialize};
+use trust::{Operators, OperatorsLink, OperatorsStatement};
+
+use crate::handles::Handles;
+use crate::membership::roster::Roster;
+use crate::membership::signature_error::unsigned;
+
+/// Shows and replaces the cluster's operator keys.
+#[derive(Clone, Debug)]
+pub struct OperatorRotation {
+    handles: Handles,
+    roster: Arc<Roster>,
+}
+
+/// The current operator keys and the signed statements that are still in effect.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct OperatorsView {
+    pub lineage: model_types::Lineage,
+    /// The number of times that the operator keys have been rotated.
+    pub number: u32,
+    pub operators: Operators,
+    /// The signed statement of each member. New operators must endorse these, and those in `kits`,
+    /// for them to stay valid.
+    pub members: Vec<Vec<u8>>,
+    pub kits: Vec<Vec<u8>>,
+}
+
+impl OperatorRotation {
+    pub(crate) fn new(handles: Handles, roster: Arc<Roster>) -> Self {
+        Self { handles, roster }
+    }
+
+    pub async fn show(&self, invocation: &mut Invocation) -> Result<Seen<OperatorsView>, Error> {
+        self.handles
+            .requests
+            .read::<ReadCluster, _>(invocation, |view| {
+                let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
+                let members = view::present_members(view)?.into_iter();
+                let links = view::operators_links(view)?.len();
+                Ok(OperatorsView {
+                    lineage: cluster.lineage,
+                    number: u32::try_from(links).unwrap_or(u32::MAX),
+                    operators: cluster.operators,
+                    members: members.map(|member| member.statement).collect(),
+                    kits: view::kits(view)?.into_iter().map(|kit| kit.statement).collect(),
+                })
+            })
+            .await
+    }
+
+    /// Replaces the operator keys. `signatures` is the concatenation of 64-byte signatures from
+    /// enough current operators and from every new one.
+    pub async fn rotate(
+        &self,
+        invocation: &mut Invocation,
+        statement: Vec<u8>,
+        signatures: &[u8],
+    ) -> Result<Changed<()>, Error> {
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        let read: OperatorsStatement = trust::decode(&statement)
+            .map_err(|error| Error::Invalid(format!("the statement: {error}").into()))?;
+        let signatures = trust::attribute(&signers(&read), OPERATORS, &statement, signatures);
+        let link = OperatorsLink { statement, signatures };
+        let pinned = self.roster.pinned();
+        let verified = trust::verify_link(pinned.lineage, pinned.number, &pinned.operators, &link);
+        if let Err(refused) = verified {
+            tracing::warn!(%refused, "rejected an operator change that lacks valid signatures");
+            if refused == trust::Refused::NoLink {
+                return Err(Error::WrongState(refused.to_string().into()));
+            }
+            if refused != trust::Refused::NotProved {
+                return Err(unsigned(&refused));
+            }
+            // Every new operator must sign, to prove possession of their key.
+            let new = &read.after.keys;
+            let signed = |key: &&[u8; 32]| link.signatures.iter().any(|it| it.by == **key);
+            return Err(Error::TooFewSigners {
+                expected: u16::try_from(new.len()).unwrap_or(u16::MAX),
+                found: new.iter().filter(signed).count(),
+            });
+        }
+        self.handles.requests.commit(invocation, permit, RotateOperators { link }).await
+    }
+}
+
+/// Returns the keys that may sign an operator change: those of the old and the new operators.
+fn signers(read: &OperatorsStatement) -> Vec<[u8; 32]> {
+    let mut keys: Vec<[u8; 32]> = [&read.before.keys[..], &read.after.keys[..]].concat();
+    keys.sort_unstable();
+    keys.dedup();
+    keys.truncate(2 * Operators::MAX);
+    keys
+}

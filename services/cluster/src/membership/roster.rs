@@ -1,0 +1,255 @@
+//! The roster: the members that this node trusts, and their addresses.
+//!
+//! Members come from three sources, all verified against the pinned operator keys:
+//!
+//! - The replicated state.
+//! - *Seeds*: the members that this node last knew or was given when it joined. They apply until
+//!   the state contains this node, for example while it is new or after its state was lost.
+//! - *Introduced* members, whose signed statements arrived ahead of the log. A node that was
+//!   offline needs them to accept the log from a leader that joined in the meantime.
+//!
+//! Removed members are always excluded. So are members of a cluster that this one was restored
+//! from: their signatures are still valid, but their node IDs are below those of this cluster.
+
+mod snapshot;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+
+use model::{Member, Standing, view};
+use model_types::{Lineage, NodeId, Time};
+use pipeline::Error;
+use raft_store::State;
+use trust::{OperatorsLink, Pinned};
+
+pub use self::snapshot::Peer;
+use self::snapshot::{Known, Sources, Written};
+use crate::peer::delegates::Delegates;
+use crate::peer::locations::Locations;
+use crate::protocol::{Here, SignedDelegation};
+
+/// The members that this node trusts. Consulted on every peer handshake and request.
+#[derive(Debug)]
+pub struct Roster {
+    state: OnceLock<State>,
+    known: RwLock<Arc<Known>>,
+    /// The applied log index at which the cached members were last refreshed.
+    checked: AtomicU64,
+    /// Configured peer addresses, by member name, that override those in the replicated state.
+    moved: BTreeMap<String, String>,
+    delegates: Delegates,
+    locations: Locations,
+}
+
+impl Roster {
+    /// Creates a roster. `seeds` are the members that this node last knew or was given when it
+    /// joined. Their operator signatures are verified like any others.
+    pub fn new(me: NodeId, pinned: Pinned, seeds: Vec<Member>) -> Self {
+        let (pinned, introduced, written) = (Arc::new(pinned), BTreeMap::new(), Written::default());
+        Self {
+            state: OnceLock::new(),
+            known: RwLock::new(Arc::new(Sources { me, pinned, seeds, introduced, written }.into())),
+            checked: AtomicU64::new(u64::MAX),
+            moved: BTreeMap::new(),
+            delegates: Delegates::default(),
+            locations: Locations::default(),
+        }
+    }
+
+    pub(crate) fn locations(&self) -> &Locations {
+        &self.locations
+    }
+
+    /// Records a member's announced address after it has been verified.
+    pub(crate) fn locate(&self, node: NodeId, here: Here) {
+        let written = self.known(|known| Some(known.peers.get(&node)?.peer_address.clone()));
+        if let Some(written) = written {
+            self.locations.note(node, here, written);
+        }
+    }
+
+    pub(crate) fn delegates(&self) -> &Delegates {
+        &self.delegates
+    }
+
+    /// Verifies and stores the delegate key that a member uses during an HSM outage.
+    pub(crate) fn believe(&self, signed: &SignedDelegation, now: Time) -> Result<(), Error> {
+        let node = signed.delegation.node;
+        let peer = self.peer(node).ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
+        let believed =
+            self.delegates.believe(signed, &peer.statement.identity, self.lineage(), now);
+        believed.map_err(|why| {
+            Error::Invalid(format!("invalid delegate key for node {node}: {why}").into())
+        })
+    }
+
+    /// Overrides the peer addresses of members, by name. This is needed when all members move at
+    /// once, because no quorum is left at the old addresses to commit the new ones.
+    #[must_use]
+    pub fn with_moved(self, moved: BTreeMap<String, String>) -> Self {
+        Self { moved, ..self }
+    }
+
+    /// Returns a member's address. A discovered address takes precedence, then a configured
+    /// override, then the replicated state.
+    fn address(&self, peer: &Peer) -> String {
+        let Peer { statement, peer_address: written } = peer;
+        let found = self.locations.address(statement.node, written);
+        found.unwrap_or_else(|| self.moved.get(&*statement.name).unwrap_or(written).clone())
+    }
+
+    /// Connects the roster to the replicated state. This is a separate step because opening the
+    /// replica requires a roster.
+    pub fn attach(&self, state: State) {
+        let _ = self.state.set(state);
+    }
+
+    /// Returns the operator keys that this node currently trusts.
+    pub fn pinned(&self) -> Arc<Pinned> {
+        self.known(|known| Arc::clone(&known.sources.pinned))
+    }
+
+    /// Returns the cluster's lineage ID. It never changes, so this does not read the replicated
+    /// state.
+    pub fn lineage(&self) -> Lineage {
+        self.published().sources.pinned.lineage
+    }
+
+    /// Adds members that are not in the local state yet. Records without valid operator signatures
+    /// are ignored.
+    pub fn introduce(&self, members: &[Member]) {
+        self.change(|sources| {
+            let is_news = |member: &&Member| {
+                member.standing != Standing::Removed
+                    && sources.written.standing(member.node).is_none()
+                    && sources.introduced.get(&member.node) != Some(member)
+                    && member.verified(&sources.pinned).is_ok()
+            };
+            let mut introduced = sources.introduced.clone();
+            introduced.extend(members.iter().filter(is_news).map(|new| (new.node, new.clone())));
+            (introduced != sources.introduced).then(|| Sources { introduced, ..sources.clone() })
+        });
+    }
+
+    /// Updates the pinned operator keys from signed changes that are not in the local state yet.
+    pub fn follow(&self, links: &[OperatorsLink]) {
+        self.change(|sources| {
+            let (after, _) = sources.pinned.after(links);
+            (after != *sources.pinned).then(|| {
+                tracing::info!(number = after.number, "the operators handed over");
+                Sources { pinned: Arc::new(after), ..sources.clone() }
+            })
+        });
+    }
+
+    /// Returns all trusted members, including this node.
+    pub fn peers(&self) -> BTreeMap<NodeId, Peer> {
+        let mut peers = self.known(|known| known.peers.clone());
+        for peer in peers.values_mut() {
+            peer.peer_address = self.address(peer);
+        }
+        peers
+    }
+
+    pub fn peer(&self, node: NodeId) -> Option<Peer> {
+        let peer = self.known(|known| known.peers.get(&node).cloned())?;
+        Some(Peer { peer_address: self.address(&peer), ..peer })
+    }
+
+    /// Returns the trusted members in the local state, to be saved as the initial peers for the
+    /// next startup.
+    pub fn seeds(&self) -> Option<Vec<Member>> {
+        let mut members = self.state.get()?.read(|view| view::members(view)).ok()?;
+        let peers = self.peers();
+        members.retain(|member| peers.contains_key(&member.node));
+        Some(members)
+    }
+
+    /// Returns `false` if the node ID belongs to an earlier cluster that this one was restored or
+    /// recovered from.
+    pub(crate) fn may_be_ours(&self, node: NodeId) -> bool {
+        self.known(|known| node >= known.sources.first())
+    }
+
+    pub(crate) fn was_removed(&self, node: NodeId) -> bool {
+        self.known(|known| known.sources.written.standing(node) == Some(Standing::Removed))
+    }
+
+    fn known<T>(&self, see: impl FnOnce(&Known) -> T) -> T {
+        if let Some(state) = self.state.get() {
+            self.refresh(state);
+        }
+        see(&self.published())
+    }
+
+    /// Reloads the members from the replicated state. Signatures are re-verified only if the
+    /// cluster record has changed.
+    fn refresh(&self, state: &State) {
+        #[expect(
+            clippy::redundant_closure_for_method_calls,
+            reason = "the method is of one lifetime only"
+        )]
+        let index = state.read(|view| view.index());
+        if self.checked.load(Ordering::Acquire) == index {
+            return;
+        }
+        self.change(|sources| {
+            // Keep the previous roster on a read error. The error stops the replica anyway.
+            let written = state.read(|view| Written::since(sources.written.revision, view));
+            Some(Sources { written: written.ok()??, ..sources.clone() })
+        });
+        self.checked.store(index, Ordering::Release);
+    }
+
+    /// Updates the roster with compare-and-swap, so that signatures are verified outside the lock
+    /// and no concurrent update is lost.
+    fn change(&self, change: impl Fn(&Sources) -> Option<Sources>) {
+        loop {
+            let before = self.published();
+            let Some(after) = change(&before.sources).map(Known::from) else { return };
+            let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+            if Arc::ptr_eq(&known, &before) {
+                *known = Arc::new(after);
+                return;
+            }
+        }
+    }
+
+    fn published(&self) -> Arc<Known> {
+        Arc::clone(&self.known.read().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl transport::Roster for Roster {
+    fn node(&self, spki: &[u8]) -> Option<transport::NodeId> {
+        self.known(|known| {
+            let delegate =
+                || self.delegates.node(spki).filter(|node| known.peers.contains_key(node));
+            known.by_identity.get(spki).copied().or_else(delegate).map(|node| node.0)
+        })
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        self.known(|known| known.peers.values().map(|peer| self.address(peer)).collect())
+    }
+
+    fn spki(&self, node: transport::NodeId) -> Option<Vec<u8>> {
+        self.known(|known| {
+            known.peers.get(&NodeId(node)).map(|peer| peer.statement.identity.clone())
+        })
+    }
+}
+
+impl raft_store::Addresses for Roster {
+    fn peer_address(&self, node: NodeId) -> Option<String> {
+        self.known(|known| known.peers.get(&node).map(|peer| self.address(peer)))
+    }
+
+    fn members(&self) -> Vec<NodeId> {
+        self.known(|known| known.peers.keys().copied().collect())
+    }
+}
+
+#[cfg(test)]
+mod tests;

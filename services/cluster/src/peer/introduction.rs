@@ -1,0 +1,199 @@
+//! Introduces this node to members that do not know its key yet.
+//!
+//! A node that was offline learns about new members from the Raft log, but the leader may itself be
+//! new and so be rejected. A rejected member therefore sends the operator-signed member statements,
+//! which are verifiable regardless of the sender. A member whose HSM is unavailable connects with
+//! its in-memory delegate key and sends the delegation signed by its identity key.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{Member, Standing, view};
+use model_types::{NodeId, Time};
+use pipeline::Error;
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+use transport::{Bytes, CallError, NotSent, Peers};
+use trust::Statement;
+use wrapping::{Unwrapper, unserved};
+
+use crate::handles::Handles;
+use crate::membership::roster::{Peer, Roster};
+use crate::peer::delegates::VALID;
+use crate::peer::discovery::Whereabouts;
+use crate::protocol::{Delegation, JoinAnswer, JoinRequest, SignedDelegation};
+
+const LOOK: Duration = Duration::from_secs(2);
+/// Poll faster while the HSM is unavailable, because peers reject this node until they have learned
+/// its delegate key.
+const LOOK_WITHOUT_SLOT: Duration = Duration::from_millis(250);
+const CALL: Duration = Duration::from_secs(1);
+/// How often the identity key re-signs the in-memory delegate key.
+const SIGN: Duration = Duration::from_hours(1);
+
+#[derive(Debug)]
+pub(crate) struct Introducer {
+    handles: Handles,
+    peers: Peers,
+    roster: Arc<Roster>,
+    unwrapper: Unwrapper,
+    whereabouts: Whereabouts,
+}
+
+impl Introducer {
+    pub(crate) fn new(
+        handles: Handles,
+        peers: Peers,
+        roster: Arc<Roster>,
+        unwrapper: Unwrapper,
+        whereabouts: Whereabouts,
+    ) -> Self {
+        Self { handles, peers, roster, unwrapper, whereabouts }
+    }
+
+    pub(crate) async fn keep(self) {
+        let introducer = Arc::new(self);
+        let mut health = introducer.unwrapper.slot().health();
+        let mut signed_at = None::<Instant>;
+        // Contact peers concurrently, so that an unresponsive one does not delay the others.
+        let (mut meetings, mut met) = (JoinSet::new(), BTreeSet::new());
+        loop {
+            let is_healthy = introducer.unwrapper.is_healthy();
+            if is_healthy && signed_at.is_none_or(|at| at.elapsed() >= SIGN) {
+                match introducer.delegate().await {
+                    Ok(()) => signed_at = Some(Instant::now()),
+                    Err(error) => {
+                        tracing::debug!(%error, "failed to sign this node's delegate key")
+                    }
+                }
+            }
+            for (node, peer) in introducer.roster.peers() {
+                if node != introducer.handles.local.node_id() && met.insert(node) {
+                    let introducer = Arc::clone(&introducer);
+                    meetings.spawn(async move {
+                        introducer.meet(node, &peer).await;
+                        node
+                    });
+                }
+            }
+            let pause = tokio::time::sleep(if is_healthy { LOOK } else { LOOK_WITHOUT_SLOT });
+            tokio::pin!(pause);
+            loop {
+                tokio::select! {
+                    () = &mut pause => break,
+                    Ok(()) = health.changed() => break,
+                    Some(Ok(node)) = meetings.join_next() => drop(met.remove(&node)),
+                }
+            }
+        }
+    }
+
+    /// Signs the in-memory delegate key with the identity key in the HSM.
+    async fn delegate(&self) -> Result<(), Error> {
+        let delegates = self.roster.delegates();
+        let key = delegates.own_key().map_err(|error| Error::Internal(error.to_string()))?;
+        let until =
+            Time(self.handles.local.now().0 + u64::try_from(VALID.as_millis()).unwrap_or(u64::MAX));
+        let delegation = Delegation {
+            lineage: self.roster.lineage(),
+            node: self.handles.local.node_id(),
+            key: transport::Identity::spki(&key).to_vec(),
+            until,
+        };
+        let signature = self.unwrapper.slot().sign(delegation.to_sign()).await.map_err(unserved)?;
+        delegates.hold(key, SignedDelegation { delegation, signature });
+        Ok(())
+    }
+
+    /// Announces this node's address to a peer, and introduces this node if it is rejected. This
+    /// also keeps a connection open for forwarding, in case the node later cannot open new ones.
+    async fn meet(&self, node: NodeId, peer: &Peer) {
+        let asked = self.whereabouts.tell(node).await;
+        // If this node reuses a removed member's HSM, an outdated peer mistakes it for that member.
+        // The peer then answers RPCs but rejects log entries.
+        let mistaken = asked.is_ok() && self.is_in_anothers_slot() && self.lags(node);
+        let turned_away = matches!(asked, Err(CallError::NotSent(NotSent::NotAdmitted(_))));
+        let is_strange = matches!(asked, Err(CallError::NotSent(NotSent::WrongKey(_))));
+        // A follower that has a leader does not need to introduce itself to other members.
+        let follows = self.handles.local.leader().is_some() && !self.handles.local.is_leader();
+        let told = if is_strange || turned_away && !self.unwrapper.is_healthy() {
+            self.exchange_delegates(&peer.peer_address).await
+        } else if !follows && (turned_away || mistaken) {
+            self.introduce(node, &peer.statement.identity, &peer.peer_address).await
+        } else {
+            Ok(())
+        };
+        if let Err(error) = told {
+            tracing::debug!(%node, %error, "failed to introduce this node to a peer");
+        }
+    }
+
+    /// Exchanges signed delegate keys with a peer. The peer need not be authenticated, because a
+    /// delegation is useless without its private key.
+    async fn exchange_delegates(&self, address: &str) -> Result<(), Error> {
+        let own = self.roster.delegates().signed().map(Box::new);
+        let answer = self.ask(address, &JoinRequest::Delegate(own)).await?;
+        let JoinAnswer::Delegate(theirs) = &answer else {
+            return Err(Error::Internal(format!("{answer:?}")));
+        };
+        theirs
+            .as_ref()
+            .map_or(Ok(()), |theirs| self.roster.believe(theirs, self.handles.local.now()))
+    }
+
+    async fn ask(&self, address: &str, request: &JoinRequest) -> Result<JoinAnswer, Error> {
+        let deadline = Instant::now() + CALL;
+        let failed = |error: CallError| Error::Internal(error.to_string());
+        let server = self.peers.introduce(address, deadline).await.map_err(failed)?;
+        let request = Bytes::from(trust::encode(request));
+        let answer = server.call(request, deadline).await.map_err(failed)?;
+        trust::decode(&answer).map_err(|error| Error::Internal(error.to_string()))
+    }
+
+    /// Returns whether this node's identity key previously belonged to a member that has been
+    /// removed.
+    fn is_in_anothers_slot(&self) -> bool {
+        let Some(own) = self.roster.peer(self.handles.local.node_id()) else { return false };
+        let before = |member: &Member| {
+            member.standing == Standing::Removed
+                && trust::decode::<Statement>(&member.statement)
+                    .is_ok_and(|statement| statement.identity == own.statement.identity)
+        };
+        let members = self.handles.local.read(|view| view::members(view));
+        members.is_ok_and(|members| members.iter().any(before))
+    }
+
+    /// Returns whether the member is behind the commit index, or its progress is unknown.
+    fn lags(&self, node: NodeId) -> bool {
+        let status = self.handles.replica.status();
+        let has = status.replication.and_then(|matched| matched.get(&node).copied());
+        has.is_none_or(|has| has < status.commit_index)
+    }
+
+    async fn introduce(&self, node: NodeId, identity: &[u8], address: &str) -> Result<(), Error> {
+        let deadline = Instant::now() + CALL;
+        let failed = |error: CallError| Error::Internal(error.to_string());
+        let server = self.peers.introduce(address, deadline).await.map_err(failed)?;
+        if server.server_spki != identity {
+            return Err(Error::Internal(format!("{address} is not node {node}")));
+        }
+        let (members, links) = self.handles.local.read(|view| {
+            Ok::<_, Error>((view::present_members(view)?, view::operators_links(view)?))
+        })?;
+        if !links.is_empty() {
+            let request = Bytes::from(trust::encode(&JoinRequest::Follow(links)));
+            server.call(request, deadline).await.map_err(failed)?;
+        }
+        let request = Bytes::from(trust::encode(&JoinRequest::Introduce(members)));
+        let answer = server.call(request, deadline).await.map_err(failed)?;
+        match trust::decode(&answer) {
+            Ok(JoinAnswer::Introduced) => {
+                tracing::info!(node = node.0, "introduced to a member that was away");
+                Ok(())
+            }
+            Ok(other) => Err(Error::Internal(format!("{other:?}"))),
+            Err(error) => Err(Error::Internal(error.to_string())),
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! Manages recovery kits: offline key pairs to which every KEK is also wrapped.
+//!
+//! Adding or removing a kit only writes a record. The reconciler then sees that the latest KEK is
+//! wrapped to a different set of kits, and generates a new one.
+
+use std::sync::Arc;
+
+use model::{DropKit, EpochState, KekEpoch, Kit, PinKit, Records, view};
+use model_types::{Epoch, KekId, KitId, Time};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadEscrow, Seen};
+use serde::{Deserialize, Serialize};
+use trust::KitStatement;
+
+use crate::handles::Handles;
+use crate::kek::check_kit;
+use crate::membership::roster::Roster;
+use crate::membership::signature_error::unsigned;
+
+/// Lists, adds and removes recovery kits.
+#[derive(Clone, Debug)]
+pub struct Kits {
+    handles: Handles,
+    roster: Arc<Roster>,
+}
+
+/// A recovery kit and the KEKs wrapped to it.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct KitView {
+    pub statement: KitStatement,
+    pub pinned_at: Time,
+    /// The KEKs in use that are wrapped to this kit, oldest first.
+    pub escrow: Vec<Escrowed>,
+}
+
+/// A KEK wrapped to a recovery kit, with the canary ciphertext that verifies the KEK after
+/// unwrapping.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Escrowed {
+    pub epoch: Epoch,
+    pub state: EpochState,
+    pub kek: KekId,
+    pub share: Vec<u8>,
+    pub canary: Vec<u8>,
+}
+
+impl Kits {
+    pub(crate) fn new(handles: Handles, roster: Arc<Roster>) -> Self {
+        Self { handles, roster }
+    }
+
+    /// Lists the recovery kits with the wrapped KEKs needed for a recovery drill. The wrapped KEKs
+    /// are not secret, but reading them still requires permission.
+    pub async fn list(&self, invocation: &mut Invocation) -> Result<Seen<Vec<KitView>>, Error> {
+        let pinned = self.roster.pinned();
+        self.handles
+            .requests
+            .read::<ReadEscrow, _>(invocation, |view| {
+                let epochs = view::epochs(view)?;
+                let kits = view::kits(view)?;
+                let mut seen = Vec::new();
+                for kit in &kits {
+                    if let Ok(statement) = check_kit(&pinned, kit) {
+                        let escrow = escrow_of(view, &epochs, statement.id)?;
+                        seen.push(KitView { statement, pinned_at: kit.pinned_at, escrow });
+                    }
+                }
+                Ok(seen)
+            })
+            .await
+    }
+
+    /// Registers a recovery kit, so that every future KEK is wrapped to it. `signatures` is the
+    /// concatenation of the operators' 64-byte signatures over `statement`.
+    pub async fn pin(
+        &self,
+        invocation: &mut Invocation,
+        statement: Vec<u8>,
+        signatures: &[u8],
+    ) -> Result<Changed<KitStatement>, Error> {
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        let signatures = trust::attribute(
+            &self.roster.pinned().operators.keys,
+            crypto::sign::KIT,
+            &statement,
+            signatures,
+        );
+        let read = match self.roster.pinned().verify_kit(&statement, &signatures) {
+            Ok(read) => read,
+            Err(refused) => {
+                tracing::warn!(%refused, "rejected a recovery kit that lacks valid operator signatures");
+                return Err(unsigned(&refused));
+            }
+        };
+        if hsm::check_recipient(&read.public).is_err() {
+            return Err(Error::Invalid(
+                "the kit's key must be an RSA key of 3072 to 8192 bits".into(),
+            ));
+        }
+        let kit = Kit { statement, signatures, pinned_at: Time::default() };
+        let done = self.handles.requests.commit(invocation, permit, PinKit { kit }).await?;
+        statement_of(done)
+    }
+
+    /// Removes a recovery kit. This triggers a KEK rotation, and the new KEK is not wrapped to the
+    /// kit.
+    pub async fn unpin(
+        &self,
+        invocation: &mut Invocation,
+        id: KitId,
+    ) -> Result<Changed<KitStatement>, Error> {
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        let done = self.handles.requests.commit(invocation, permit, DropKit { id }).await?;
+        statement_of(done)
+    }
+}
+
+fn escrow_of(
+    records: &impl Records,
+    epochs: &[KekEpoch],
+    kit: KitId,
+) -> Result<Vec<Escrowed>, Error> {
+    let mut escrowed = Vec::new();
+    for KekEpoch { epoch, state, kek, canary, .. } in epochs {
+        if let Some(share) = view::escrow(records, *epoch)?.remove(&kit) {
+            let (epoch, state, kek, canary) = (*epoch, *state, *kek, canary.clone());
+            escrowed.push(Escrowed { epoch, state, kek, share, canary });
+        }
+    }
+    Ok(escrowed)
+}
+
+fn statement_of(done: Changed<Kit>) -> Result<Changed<KitStatement>, Error> {
+    let statement = trust::decode(&done.value.statement)
+        .map_err(|error| Error::Internal(format!("a kit's statement: {error}")))?;
+    Ok(done.map(|_| statement))
+}

@@ -1,0 +1,266 @@
+//! Builds the cluster status from the leader's state and the reports of the members.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::{
+    Cluster, Deletion, EpochState, KekEpoch, KekPolicy, Key, Kit, Member, Remains, Standing,
+    Succession, Survives, view,
+};
+use model_types::{
+    ClusterId, Epoch, KeyId, KitId, Lineage, Namespace, NodeId, Revision, Span, Time, Version,
+};
+use pipeline::{Error, Invocation, ReadCluster, Seen, Sight};
+use serde::{Deserialize, Serialize};
+
+use crate::auto_bootstrap::{InstallationStatus, Unattended};
+use crate::backup::{BackupView, ScheduledBackups};
+use crate::exposures::ExposureView;
+use crate::formats::{FormatSwitch, Formats, held_up};
+use crate::handles::Handles;
+use crate::kek::{Damaged, Departing, KitSummary, Outgoing, departing, kit_summaries, outgoing};
+use crate::membership::drain::Leaving;
+use crate::membership::roster::Roster;
+use crate::protocol::{NodeRecovery, Waits};
+use crate::status::follow_ups::FollowUps;
+use crate::status::poller::{FAN_OUT, NodeView, Surveyor};
+
+/// Serves the cluster status.
+#[derive(Clone, Debug)]
+pub struct Overview {
+    pub(crate) follow_ups: FollowUps,
+    pub(crate) handles: Handles,
+    pub(crate) roster: Arc<Roster>,
+    pub(crate) surveyor: Surveyor,
+    pub(crate) formats: Formats,
+    pub(crate) damaged: Damaged,
+    pub(crate) leaving: Leaving,
+    pub(crate) backups: ScheduledBackups,
+    pub(crate) unattended: Unattended,
+}
+
+/// The data behind `GET /v1/cluster`.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct ClusterStatus {
+    pub cluster: ClusterId,
+    pub lineage: Lineage,
+    pub leader: Option<NodeId>,
+    pub term: u64,
+    pub commit_index: u64,
+    pub format: u16,
+    /// A pending switch to a newer state format, and the members that block it.
+    pub format_switch: Option<FormatSwitch>,
+    /// The newest state format that each member supports. Members that did not respond are omitted.
+    pub formats: BTreeMap<NodeId, u16>,
+    /// How each member recovered its state at its last startup. Members that did not report this
+    /// are omitted.
+    pub recoveries: BTreeMap<NodeId, NodeRecovery>,
+    /// The draining members, and what blocks each from stopping.
+    pub leaving: BTreeMap<NodeId, Waits>,
+    /// The active warnings of each member, one line per warning.
+    #[serde(default)]
+    pub warnings: BTreeMap<NodeId, Vec<String>>,
+    pub kek: KekStatus,
+    pub nodes: Vec<NodeView>,
+    pub survives: Survives,
+    pub kits: Vec<KitSummary>,
+    /// Set if this cluster was restored or recovered from an earlier cluster.
+    pub succession: Option<Succession>,
+    /// The status of scheduled backups, or `None` if no node has a backup schedule.
+    pub backups: Option<BackupView>,
+    /// The HSMs that were reported lost.
+    pub exposures: Vec<ExposureView>,
+    /// The auto-bootstrap status, or `None` if the cluster was bootstrapped manually.
+    pub installation: Option<InstallationStatus>,
+    /// The status of the audit log's copies. Left empty here and filled in from the audit service.
+    #[serde(default)]
+    pub audit: Option<model::AuditCopies>,
+    /// Keys that need rotation after an incident, but that only their owners may rotate.
+    #[serde(default)]
+    pub left_out: Vec<(Namespace, String)>,
+    /// When key material was last destroyed, and which logs and backups still contain it.
+    #[serde(default)]
+    pub destroyed: Option<(Time, Remains)>,
+    /// Keys exposed by a lost HSM whose owners have neither marked them compromised nor accepted
+    /// the risk.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exposed_keys: Vec<(Namespace, String)>,
+}
+
+/// The status of the active KEK and of any rotation in progress.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct KekStatus {
+    pub epoch: Epoch,
+    pub state: EpochState,
+    /// The number of HSMs that hold the active KEK. `sites` is the number of zones that they span.
+    pub copies: u32,
+    pub sites: u32,
+    /// The number of key versions wrapped under the active KEK, out of `total`.
+    pub rewrapped: u64,
+    pub total: u64,
+    /// The recorded number of wrap operations performed with the active KEK.
+    pub wraps: u64,
+    pub made_at: Time,
+    /// The age of the active KEK, measured by the replicated clock.
+    pub age: Span,
+    pub policy: KekPolicy,
+    /// The members that have not imported the active KEK.
+    pub absent: Vec<NodeId>,
+    /// Older KEK epochs that are being retired, and what still depends on them.
+    pub outgoing: Vec<Outgoing>,
+}
+
+/// The parts of the cluster status that come from the replicated state.
+struct Found {
+    cluster: Cluster,
+    members: Vec<Member>,
+    kits: Vec<Kit>,
+    escrow: BTreeMap<KitId, Vec<u8>>,
+    succession: Option<Succession>,
+    exposures: Vec<ExposureView>,
+    active: KekEpoch,
+    departing: Vec<Departing>,
+    /// The number of key versions wrapped under the active KEK, out of `total`.
+    rewrapped: u64,
+    total: u64,
+    wraps: u64,
+    now: Time,
+    policy: KekPolicy,
+    deletion: Option<Deletion>,
+}
+
+impl Overview {
+    pub async fn show(&self, invocation: &mut Invocation) -> Result<Seen<ClusterStatus>, Error> {
+        let damaged = self.damaged.all();
+        let found = |view: &Sight<'_>| find(view, &damaged);
+        let Seen { value: found, index } =
+            self.handles.requests.read::<ReadCluster, _>(invocation, found).await?;
+        let (survey, backups, formats, recoveries, leaving, warnings, keeps) = tokio::join!(
+            self.surveyor.survey(),
+            self.backups.view(),
+            self.formats.ask(FAN_OUT),
+            self.surveyor.recoveries(),
+            self.leaving.told(),
+            self.surveyor.warnings(),
+            self.surveyor.keeps()
+        );
+        let survey = survey?;
+        let status = self.handles.replica.status();
+        let members = self.roster.peers().into_keys();
+        let kits = kit_summaries(&self.roster.pinned(), &found.kits, &found.escrow);
+        let last_backup = backups.as_ref().and_then(|backups| backups.last);
+        let last_backup = last_backup.map(|(_, last)| last.index);
+        let follow_ups = self.follow_ups.list().await?;
+        let value = ClusterStatus {
+            cluster: found.cluster.id,
+            lineage: found.cluster.lineage,
+            leader: self.handles.local.leader(),
+            term: status.term,
+            commit_index: status.commit_index,
+            format: found.cluster.format,
+            format_switch: held_up(found.cluster.format, members, &formats),
+            formats,
+            recoveries,
+            leaving,
+            warnings,
+            survives: model::survives(&survey.halves),
+            nodes: survey.nodes,
+            kits,
+            backups,
+            installation: self.unattended.status()?,
+            audit: None,
+            left_out: follow_ups.to_rotate,
+            exposed_keys: follow_ups.exposed,
+            destroyed: found
+                .deletion
+                .map(|last| (last.at, self.remains_of(last.revision, &keeps, last_backup))),
+            succession: found.succession.clone(),
+            exposures: found.exposures.clone(),
+            kek: found.kek(&keeps, last_backup),
+        };
+        Ok(Seen { value, index })
+    }
+
+    /// Returns the logs and backups that still contain a destroyed key's material, or `None` if the
+    /// key is not destroyed.
+    pub async fn remains(&self, key: &Key) -> Option<Remains> {
+        key.state.destroyed_at()?;
+        let asked = async { tokio::join!(self.surveyor.keeps(), self.backups.view()) };
+        let (keeps, backups) = Box::pin(asked).await;
+        let last_backup = backups.and_then(|backups| backups.last).map(|(_, last)| last.index);
+        Some(self.remains_of(key.revision, &keeps, last_backup))
+    }
+
+    fn remains_of(
+        &self,
+        left: Revision,
+        keeps: &BTreeMap<NodeId, u64>,
+        last_backup: Option<u64>,
+    ) -> Remains {
+        let members = self.roster.peers().into_keys();
+        Remains::of(left, members.map(|node| (node, keeps.get(&node).copied())), last_backup)
+    }
+}
+
+fn find(view: &Sight<'_>, damaged: &BTreeSet<(KeyId, Version)>) -> Result<Found, Error> {
+    let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
+    let epochs = view::epochs(view)?;
+    let mut total = 0;
+    for epoch in &epochs {
+        total += view::count_under(view, epoch.epoch)?;
+    }
+    let departing = departing(view, &epochs, damaged)?;
+    let active = epochs.into_iter().find(|epoch| epoch.epoch == cluster.active_epoch);
+    let active = active.ok_or_else(|| Error::Internal("the active epoch is missing".into()))?;
+    let mut exposures = Vec::new();
+    for exposure in view::exposures(view)? {
+        let versions = view::count_exposed(view, &exposure)?;
+        exposures.push(ExposureView { exposure, versions });
+    }
+    Ok(Found {
+        members: view::members(view)?,
+        kits: view::kits(view)?,
+        escrow: view::escrow(view, cluster.active_epoch)?,
+        succession: view::successions(view)?.pop(),
+        exposures,
+        active,
+        departing,
+        rewrapped: view::count_under(view, cluster.active_epoch)?,
+        total,
+        wraps: view::wraps(view, cluster.active_epoch)?.all,
+        now: view::now(view)?,
+        policy: view::kek_policy(view)?,
+        deletion: view::last_deletion(view)?,
+        cluster,
+    })
+}
+
+impl Found {
+    fn kek(self, keeps: &BTreeMap<NodeId, u64>, last_backup: Option<u64>) -> KekStatus {
+        let Self { active, members, .. } = self;
+        let (holders, absent): (Vec<&Member>, Vec<&Member>) = members
+            .iter()
+            .filter(|member| member.standing != Standing::Removed)
+            .partition(|member| active.acknowledged.contains(&member.node));
+        let sites: BTreeSet<String> = holders.iter().map(|member| site(member)).collect();
+        KekStatus {
+            epoch: active.epoch,
+            state: active.state,
+            copies: u32::try_from(holders.len()).unwrap_or(u32::MAX),
+            sites: u32::try_from(sites.len()).unwrap_or(u32::MAX),
+            rewrapped: self.rewrapped,
+            total: self.total,
+            wraps: self.wraps,
+            made_at: active.made_at,
+            age: Span(self.now.0.saturating_sub(active.made_at.0)),
+            policy: self.policy,
+            absent: absent.iter().map(|member| member.node).collect(),
+            outgoing: outgoing(self.departing, &members, keeps, last_backup),
+        }
+    }
+}
+
+/// Returns the member's zone. A node without a zone counts as a zone of its own.
+fn site(member: &Member) -> String {
+    member.zone.clone().unwrap_or_else(|| format!("\0{}", member.node))
+}

@@ -1,0 +1,197 @@
+//! Polls all members for their status.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use model::{Standing, Voter, view};
+use model_types::{MemberRole, NodeId, Time};
+use pipeline::Error;
+use raft_store::Storage;
+use serde::{Deserialize, Serialize};
+use transport::CallError;
+
+use crate::handles::Handles;
+use crate::peer::client::Messenger;
+use crate::protocol::{
+    ConditionErrand, Errand, Message, NodeRecovery, NodeStatus, Phase, Reply, unexpected,
+};
+use crate::status::condition::Condition;
+use crate::status::lag::CAUGHT_UP;
+
+/// The timeout when polling all members concurrently. Members that respond later are omitted.
+pub(crate) const FAN_OUT: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug)]
+pub(crate) struct Surveyor {
+    handles: Handles,
+    messenger: Messenger,
+    condition: Condition,
+}
+
+/// Why a member's status could not be fetched.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Silence {
+    #[error(transparent)]
+    NoAnswer(#[from] CallError),
+    #[error(transparent)]
+    NoStatus(#[from] Error),
+}
+
+pub(crate) struct Survey {
+    pub(crate) nodes: Vec<NodeView>,
+    /// One set of voters, or the two halves of a joint configuration.
+    pub(crate) halves: Vec<Vec<Voter>>,
+}
+
+/// A member's record from the replicated state, combined with its reported status.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct NodeView {
+    pub node: NodeId,
+    pub name: String,
+    pub api_address: String,
+    pub peer_address: String,
+    pub zone: Option<String>,
+    pub standing: Standing,
+    pub role: MemberRole,
+    /// Whether the member is currently a Raft voter.
+    pub votes: bool,
+    pub acknowledged: bool,
+    /// The member's reported status, or `None` if it did not respond within half a second.
+    pub status: Option<NodeStatus>,
+    /// The error message if the member did not respond.
+    #[serde(default)]
+    pub silence: Option<String>,
+    /// When this node last received anything from the member.
+    #[serde(default)]
+    pub heard_at: Option<Time>,
+    /// The number of committed log entries that the member is missing, if known.
+    pub lag: Option<u64>,
+    /// The member's disk status, if it has reported one.
+    pub storage: Option<Storage>,
+}
+
+impl Surveyor {
+    pub(crate) fn new(handles: Handles, messenger: Messenger, condition: Condition) -> Self {
+        Self { handles, messenger, condition }
+    }
+
+    /// Polls every member, and returns their statuses and the voter sets used to compute fault
+    /// tolerance.
+    pub(crate) async fn survey(&self) -> Result<Survey, Error> {
+        let mut statuses = self.statuses().await;
+        let (members, active) = self
+            .handles
+            .local
+            .read(|view| Ok::<_, Error>((view::members(view)?, pipeline::active_epoch(view)?)))?;
+        let status = self.handles.replica.status();
+        let matched = status.replication.unwrap_or_default();
+        let lag = |node: NodeId, seen: Option<&NodeStatus>| {
+            let has = matched.get(&node).copied().or(seen.map(|seen| seen.applied_index));
+            has.map(|has| status.commit_index.saturating_sub(has))
+        };
+        let storage = |node: NodeId| {
+            let here = (node == self.handles.local.node_id()).then_some(status.storage);
+            here.or_else(|| status.storage_of.get(&node).copied())
+        };
+        let nodes: Vec<NodeView> = members
+            .into_iter()
+            .filter(|member| member.standing != Standing::Removed)
+            .map(|member| {
+                let asked = statuses.remove(&member.node);
+                let (seen, silence) = match asked {
+                    Some(Ok(status)) => (Some(status), None),
+                    Some(Err(why)) => (None, Some(why.to_string())),
+                    None => (None, None),
+                };
+                NodeView {
+                    node: member.node,
+                    name: member.name,
+                    api_address: member.api_address,
+                    peer_address: member.peer_address,
+                    zone: member.zone,
+                    standing: member.standing,
+                    role: member.role,
+                    votes: status.voters.iter().any(|half| half.contains(&member.node)),
+                    acknowledged: active.acknowledged.contains(&member.node),
+                    lag: lag(member.node, seen.as_ref()),
+                    storage: storage(member.node),
+                    heard_at: match seen {
+                        Some(_) => Some(self.handles.local.now()),
+                        None => self.messenger.last_heard(member.node),
+                    },
+                    status: seen,
+                    silence,
+                }
+            })
+            .collect();
+        let voter = |node: &NodeId| {
+            let view = nodes.iter().find(|view| view.node == *node);
+            Voter {
+                node: *node,
+                zone: view.and_then(|view| view.zone.clone()),
+                fit: view.is_some_and(NodeView::counts),
+            }
+        };
+        let halves = status.voters.iter().map(|half| half.iter().map(voter).collect()).collect();
+        Ok(Survey { nodes, halves })
+    }
+
+    /// Returns each member's status, or the error from polling it.
+    pub(crate) async fn statuses(&self) -> BTreeMap<NodeId, Result<NodeStatus, Silence>> {
+        let here = (self.handles.local.node_id(), Ok(self.condition.status()));
+        let others = self.messenger.ask_others(|| Message::Status, FAN_OUT).await;
+        let others = others.into_iter().map(|(node, reply)| match reply {
+            Ok(Reply::Status(status)) => (node, Ok(*status)),
+            Ok(other) => (node, Err(unexpected(&other).into())),
+            Err(error) => (node, Err(error.into())),
+        });
+        others.chain([here]).collect()
+    }
+
+    /// Returns each member's active warnings. Members on older releases are omitted.
+    pub(crate) async fn warnings(&self) -> BTreeMap<NodeId, Vec<String>> {
+        let ask = || Errand::Condition(ConditionErrand::Warnings);
+        let others = self.messenger.errand_to_others(ask, FAN_OUT).await;
+        others
+            .into_iter()
+            .chain([(self.handles.local.node_id(), self.condition.warnings().lines())])
+            .collect()
+    }
+
+    /// Returns how each member recovered its state at its last startup. Members on older releases
+    /// are omitted.
+    pub(crate) async fn recoveries(&self) -> BTreeMap<NodeId, NodeRecovery> {
+        let mut found = BTreeMap::from([(self.handles.local.node_id(), self.condition.recovery())]);
+        for (node, reply) in self.messenger.ask_others(|| Message::Recovery, FAN_OUT).await {
+            if let Ok(Reply::Recovery(recovery)) = reply {
+                found.insert(node, recovery);
+            }
+        }
+        found
+    }
+
+    /// Returns the index up to which each member has purged its Raft log. Members on older releases
+    /// are omitted.
+    pub(crate) async fn keeps(&self) -> BTreeMap<NodeId, u64> {
+        let mut found =
+            BTreeMap::from([(self.handles.local.node_id(), self.condition.keeps_from())]);
+        for (node, reply) in self.messenger.ask_others(|| Message::Keeps, FAN_OUT).await {
+            if let Ok(Reply::Keeps { from }) = reply {
+                found.insert(node, from);
+            }
+        }
+        found
+    }
+}
+
+impl NodeView {
+    /// Returns whether the member counts towards fault tolerance: it is caught up, and its HSM is
+    /// healthy and holds the active KEK.
+    pub(crate) fn counts(&self) -> bool {
+        let healthy = self
+            .status
+            .as_ref()
+            .is_some_and(|status| status.hsm_healthy && status.phase != Phase::Recovering);
+        healthy && self.acknowledged && self.lag.is_some_and(|lag| lag <= CAUGHT_UP)
+    }
+}
