@@ -18,7 +18,7 @@ use gateway::{
     RequestIds, RequestKind, ScreenedRequest, TypedRequest,
 };
 use model_types::{Action, KeyName};
-use pipeline::Place;
+use pipeline::RequestTarget;
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -28,7 +28,7 @@ use crate::pages;
 use crate::parse::conditional::Conditions;
 use crate::parse::headers::{self, ChangeHeaders};
 use crate::parse::request::{self, Pairs, RestRequest};
-use crate::parse::unique_header::only;
+use crate::parse::unique_header::unique_header;
 use crate::problem::{ApiError, Problem};
 use crate::response::reply::{Reply, StreamedReply};
 use crate::routes::route::Route;
@@ -131,10 +131,10 @@ where
             return Box::pin(self.serve_legacy(&metered.route, handler, request, head)).await;
         }
         let (began, ids) = (Instant::now(), self.ids(request.headers()));
-        let conditions = Conditions::of(request.method(), request.headers());
+        let conditions = Conditions::parse(request.method(), request.headers());
         let CompletedRequest { result, receipt } =
             self.run(&metered.route, handler, request, &ids).await;
-        let result = result.and_then(|reply| conditions?.settle(reply));
+        let result = result.and_then(|reply| conditions?.apply(reply));
         let reply = result.unwrap_or_else(|error| error.reply(ids.request_id()));
         metered.finish(self.render(reply, &ids), &ids, receipt, began)
     }
@@ -172,7 +172,7 @@ where
             // A leftover session token must not take precedence over the client certificate.
             parts.headers.remove(AUTHORIZATION);
         }
-        let credential = only(&parts.headers, &AUTHORIZATION)
+        let credential = unique_header(&parts.headers, &AUTHORIZATION)
             .and_then(|header| headers::credential(header, &client.certificates))
             .map_err(|error| error.classify(AuditTarget::default));
         let incoming = IncomingRequest { action: route.action, ids, client: &client, credential };
@@ -185,7 +185,7 @@ where
             let error = match result {
                 Ok(reply) => return Ok(reply),
                 Err(ApiError::LeaderAddress { address }) => redirect(&address, &parts.uri),
-                Err(error) => error.of(route.action),
+                Err(error) => error.for_action(route.action),
             };
             let path = path_parameters(parts).await.unwrap_or_default();
             Err(error.classify(|| audit_target(route, &path, &parts.uri)))
@@ -234,11 +234,11 @@ where
             let call = RestRequest::new(route, admitted, headers, path, parts.uri.query(), body)?;
             handler(self.gateway.dispatcher().clone(), call)
                 .await
-                .map_err(|error| error.of(route.action))
+                .map_err(|error| error.for_action(route.action))
         };
         let result = self.gateway.serve_legacy(route.action, metadata, handle).await;
         let mut response = Response::new(Body::empty());
-        response.extensions_mut().insert(legacy::settle(result, &request_id));
+        response.extensions_mut().insert(legacy::to_outcome(result, &request_id));
         response
     }
 }
@@ -249,7 +249,7 @@ fn audit_target(route: &Route, path: &Pairs, uri: &Uri) -> AuditTarget {
     let key = name.and_then(|(_, name)| KeyName::new(name.as_str()).ok());
     AuditTarget {
         namespace: request::namespace(path).unwrap_or_default(),
-        resource: key.map_or_else(|| route.place(), Place::Key),
+        resource: key.map_or_else(|| route.scope(), RequestTarget::Key),
         dry_run: uri.query().is_some_and(|query| query.split('&').any(|it| it == "dry_run=true")),
     }
 }

@@ -46,7 +46,7 @@ pub async fn serve_forwarded(router: &Router, payload: Bytes) -> Bytes {
     outcome::encode(&outcome)
 }
 
-pub(crate) fn settle(answer: HandlerResult, request_id: &str) -> LegacyOutcome {
+pub(crate) fn to_outcome(answer: HandlerResult, request_id: &str) -> LegacyOutcome {
     match answer {
         Ok(reply) => LegacyOutcome::Answered(reply),
         Err(ApiError::NotLeader { leader }) => {
@@ -89,7 +89,7 @@ impl LegacyEncoder for LegacyRequest {
             request_id: request.id.clone(),
             operation: request.operation,
             // The legacy format supports only one revision in `If-Match`.
-            if_match: request.precondition.first(),
+            if_match: request.precondition.first_guess(),
             idempotency_key: request
                 .idempotency
                 .as_ref()

@@ -4,16 +4,16 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
-use telemetry::{Counter, Each, Histogram, Label, Open, buckets};
+use telemetry::{Counter, DynamicVec, Histogram, Label, StaticVec, buckets};
 use wire::Code;
 
 telemetry::metrics! {
     /// Requests that callers made to this node. `route` is the path pattern of the route, or `unmatched`.
-    REQUESTS: Open<Counter> = "strongroom_http_requests_total" by ["route", "method", "status"];
+    REQUESTS: DynamicVec<Counter> = "strongroom_http_requests_total" by ["route", "method", "status"];
     /// The time from the head of a request to its answer, including the wait for a leader and forwarding.
-    REQUEST_SECONDS: Open<Histogram> = "strongroom_http_request_seconds" by ["route"] in buckets::REQUESTS;
+    REQUEST_SECONDS: DynamicVec<Histogram> = "strongroom_http_request_seconds" by ["route"] in buckets::REQUESTS;
     /// Requests that this node answered with a problem. `docs/reference/problems.md` describes the codes.
-    PROBLEMS: Each<ProblemCode, Counter> = "strongroom_http_problems_total";
+    PROBLEMS: StaticVec<ProblemCode, Counter> = "strongroom_http_problems_total";
 }
 
 /// An API error code as a metric label.

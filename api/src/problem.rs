@@ -62,11 +62,11 @@ pub(crate) struct Problem {
 
 impl Problem {
     pub(crate) fn new(code: Code) -> Self {
-        Self::of(wire::Problem::new(code))
+        Self::from_body(wire::Problem::new(code))
     }
 
-    pub(crate) fn because(code: Code, detail: impl Into<String>) -> Self {
-        Self::of(wire::Problem::new(code).detail(detail))
+    pub(crate) fn with_detail(code: Code, detail: impl Into<String>) -> Self {
+        Self::from_body(wire::Problem::new(code).detail(detail))
     }
 
     /// The error for a compressed request body. No `Content-Encoding` is supported.
@@ -74,15 +74,15 @@ impl Problem {
         let detail = "the body must not have a `Content-Encoding`";
         Self {
             header_hint: Some(HeaderHint::NoCoding),
-            ..Self::because(Code::UnsupportedMediaType, detail)
+            ..Self::with_detail(Code::UnsupportedMediaType, detail)
         }
     }
 
     pub(crate) fn not_yet(detail: &str) -> Self {
-        Self { exists_soon: true, ..Self::because(Code::NotFound, detail) }
+        Self { exists_soon: true, ..Self::with_detail(Code::NotFound, detail) }
     }
 
-    pub(crate) fn of(body: wire::Problem) -> Self {
+    pub(crate) fn from_body(body: wire::Problem) -> Self {
         Self { body, cause: None, header_hint: None, exists_soon: false }
     }
 
@@ -131,7 +131,7 @@ impl ApiError {
     /// know.
     pub(crate) fn timed_out(detail: impl Into<String>) -> Self {
         let body = wire::Problem { status: 408, ..wire::Problem::new(Code::Malformed) };
-        Self::BadRequest(Box::new(Problem::of(body.detail(detail))))
+        Self::BadRequest(Box::new(Problem::from_body(body.detail(detail))))
     }
 
     pub(crate) fn invalid(detail: impl Into<String>) -> Self {
@@ -143,7 +143,7 @@ impl ApiError {
     }
 
     fn bad_request(code: Code, detail: impl Into<String>) -> Self {
-        Self::BadRequest(Box::new(Problem::because(code, detail)))
+        Self::BadRequest(Box::new(Problem::with_detail(code, detail)))
     }
 
     pub(crate) fn internal(cause: impl Into<String>) -> Self {
@@ -201,16 +201,19 @@ impl ApiError {
 
     /// Adds details that depend on the action, such as the role that a denied caller needs. They do
     /// not reveal whether the resource exists, and are not added to batch items.
-    pub(crate) fn of(self, action: Action) -> Self {
+    pub(crate) fn for_action(self, action: Action) -> Self {
         match &self {
             Self::Problem(problem)
                 if problem.body.code == Code::Forbidden && problem.body.detail.is_none() =>
             {
-                Problem::because(Code::Forbidden, permission_message(action)).into()
+                Problem::with_detail(Code::Forbidden, permission_message(action)).into()
             }
             Self::Problem(problem) if problem.body.detail.as_deref() == Some(DECRYPTION_FAILED) => {
-                Problem::because(Code::CryptographicFailure, cryptographic_failure_message(action))
-                    .into()
+                Problem::with_detail(
+                    Code::CryptographicFailure,
+                    cryptographic_failure_message(action),
+                )
+                .into()
             }
             Self::Problem(_)
             | Self::BadRequest(_)
@@ -249,7 +252,7 @@ fn permission_message(action: Action) -> String {
             "`{right}` is in no role: it needs a policy that permits it, and none that forbids it"
         );
     }
-    let scope = if right.is_of_cluster() { " at the cluster" } else { "" };
+    let scope = if right.is_cluster_scoped() { " at the cluster" } else { "" };
     let with =
         if action == Action::RestoreKey { ", with `create_key` or `import_key`," } else { "" };
     format!(
@@ -283,7 +286,7 @@ impl From<GatewayError> for ApiError {
         match error {
             GatewayError::Service(error) => error.into(),
             GatewayError::Redirect { address } => Self::LeaderAddress { address },
-            GatewayError::NotServed => Problem::because(
+            GatewayError::NotServed => Problem::with_detail(
                 Code::NotFound,
                 "the leader runs an older version that does not support this request: finish the \
                  upgrade",
@@ -294,13 +297,13 @@ impl From<GatewayError> for ApiError {
                      check the credential before you retry";
                 Problem {
                     header_hint: Some(HeaderHint::Credential),
-                    ..Problem::because(Code::RateLimited, detail)
+                    ..Problem::with_detail(Code::RateLimited, detail)
                 }
                 .into()
             }
             GatewayError::LegacyResponse(response) => Self::LegacyResponse(response),
             GatewayError::MissingCredential => {
-                Problem::because(Code::Unauthenticated, NO_CREDENTIAL).into()
+                Problem::with_detail(Code::Unauthenticated, NO_CREDENTIAL).into()
             }
             GatewayError::Body(error) => error.into(),
         }
@@ -315,9 +318,9 @@ impl From<BodyError> for ApiError {
                     "the body must have at most {max_bytes} bytes: split a batch, and encrypt large \
                      data with a data key"
                 );
-                Problem::because(Code::TooLarge, detail).into()
+                Problem::with_detail(Code::TooLarge, detail).into()
             }
-            BodyError::BudgetExhausted => Problem::because(
+            BodyError::BudgetExhausted => Problem::with_detail(
                 Code::RateLimited,
                 "too many unauthenticated uploads are in progress: retry later",
             )
@@ -362,38 +365,38 @@ impl From<Error> for Problem {
         match error {
             Error::Unauthenticated => Self::new(Code::Unauthenticated),
             Error::Forbidden => Self::new(Code::Forbidden),
-            Error::Frozen => Self::because(Code::Frozen, error.to_string()),
-            Error::QuotaExceeded(why) => Self::because(Code::QuotaExceeded, why),
+            Error::Frozen => Self::with_detail(Code::Frozen, error.to_string()),
+            Error::QuotaExceeded(why) => Self::with_detail(Code::QuotaExceeded, why),
             Error::InvalidPolicy(faults) => {
                 let body = wire::Problem::new(Code::InvalidPolicy);
                 let body = faults.first().into_iter().fold(body, |body, (at, why)| body.detail(format!("at byte {at}: {why}")));
                 let errors = faults.into_iter().map(|(offset, message)| wire::PolicyError { offset, message });
-                Self::of(wire::Problem { errors: errors.collect(), ..body })
+                Self::from_body(wire::Problem { errors: errors.collect(), ..body })
             }
-            Error::NeedsSignatures(why) | Error::AboveCeiling(why) => Self::because(Code::Forbidden, why),
-            Error::NotFound(what) => Self::because(Code::NotFound, format!("{what} does not exist")),
-            Error::AlreadyExists(what) => Self::because(Code::AlreadyExists, format!("{what} exists already")),
-            Error::WrongState(why) => Self::because(Code::WrongState, why),
+            Error::NeedsSignatures(why) | Error::AboveCeiling(why) => Self::with_detail(Code::Forbidden, why),
+            Error::NotFound(what) => Self::with_detail(Code::NotFound, format!("{what} does not exist")),
+            Error::AlreadyExists(what) => Self::with_detail(Code::AlreadyExists, format!("{what} exists already")),
+            Error::WrongState(why) => Self::with_detail(Code::WrongState, why),
             Error::InUse { last_used_at } => {
                 let at = crate::response::render::time(last_used_at);
                 let body = wire::Problem::new(Code::WrongState).detail(format!("{error} (last used at {at})"));
-                Self::of(wire::Problem { last_used_at: Some(at), ..body })
+                Self::from_body(wire::Problem { last_used_at: Some(at), ..body })
             }
             Error::AlreadyDone { id } => {
-                Self::of(wire::Problem { id: Some(id), ..wire::Problem::new(Code::AlreadyDone) })
+                Self::from_body(wire::Problem { id: Some(id), ..wire::Problem::new(Code::AlreadyDone) })
             }
             Error::RevisionMismatch => Self::new(Code::RevisionMismatch),
-            Error::Invalid(why) => Self::because(Code::InvalidArgument, why),
-            Error::UnsupportedForKey(why) => Self::because(Code::UnsupportedForKey, why),
+            Error::Invalid(why) => Self::with_detail(Code::InvalidArgument, why),
+            Error::UnsupportedForKey(why) => Self::with_detail(Code::UnsupportedForKey, why),
             Error::IdempotencyKeyReused => Self::new(Code::IdempotencyKeyReused),
             // Use one message for all cryptographic failures, so that it does not reveal which
             // check failed.
-            Error::Cryptographic => Self::because(Code::CryptographicFailure, DECRYPTION_FAILED),
-            Error::TooFewSigners { .. } => Self::because(Code::CryptographicFailure, error.to_string()),
-            Error::RateLimited(why) => Self::because(Code::RateLimited, why),
-            Error::IssuerUnavailable => Self::because(Code::IssuerUnavailable, error.to_string()),
-            Error::AuditDegraded(why) => Self::because(Code::AuditDegraded, why),
-            Error::LimitReached | Error::BoundReached => Self::because(Code::LimitReached, error.to_string()),
+            Error::Cryptographic => Self::with_detail(Code::CryptographicFailure, DECRYPTION_FAILED),
+            Error::TooFewSigners { .. } => Self::with_detail(Code::CryptographicFailure, error.to_string()),
+            Error::RateLimited(why) => Self::with_detail(Code::RateLimited, why),
+            Error::IssuerUnavailable => Self::with_detail(Code::IssuerUnavailable, error.to_string()),
+            Error::AuditDegraded(why) => Self::with_detail(Code::AuditDegraded, why),
+            Error::LimitReached | Error::BoundReached => Self::with_detail(Code::LimitReached, error.to_string()),
             Error::HsmUnavailable => Self::new(Code::HsmUnavailable),
             Error::StorageFull => Self::new(Code::StorageFull),
             Error::ShuttingDown => Self::new(Code::ShuttingDown),

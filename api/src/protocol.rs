@@ -27,7 +27,7 @@ impl HttpProtocol for RestProtocol {
     fn overload_response(&self, headers: &HeaderMap, overload: Overload) -> Response {
         let problem = overloaded(overload);
         if let Some(gateway) = &self.gateway {
-            return RestFrontend::new(gateway.clone()).reject(headers, Problem::of(problem));
+            return RestFrontend::new(gateway.clone()).reject(headers, Problem::from_body(problem));
         }
         let status = StatusCode::from_u16(problem.status).expect("a problem has a status");
         (status, [(CONTENT_TYPE, wire::PROBLEM_JSON)], Json(problem)).into_response()

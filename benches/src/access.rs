@@ -13,8 +13,8 @@ const WRITERS: usize = 64;
 
 /// Returns an admin client pinned to the leader. It does not retry, so that failures are visible.
 pub async fn admin(cluster: &DevCluster) -> Client {
-    let patience = Duration::from_mins(1);
-    cluster.client_with(patience).with_deadline(patience).pinned(cluster.leader().await)
+    let timeout = Duration::from_mins(1);
+    cluster.client_with(timeout).with_deadline(timeout).pinned(cluster.leader().await)
 }
 
 /// Starts a test identity provider and registers it as a JWT issuer. Returns the provider and its
@@ -30,16 +30,19 @@ pub async fn issuer(admin: &Client, name: &str) -> (Provider, Signer) {
 /// Sends a POST request without an idempotency key, because each principal has a limited quota of
 /// them.
 pub async fn post(client: &Client, path: &str, body: &Value) -> Value {
-    let answer = client.call(Request::usage(path).json(body).expect("it is JSON")).await;
-    answer.unwrap_or_else(|error| panic!("{path}: {error}")).value
+    let response = client.call(Request::usage(path).json(body).expect("it is JSON")).await;
+    response.unwrap_or_else(|error| panic!("{path}: {error}")).value
 }
 
 /// Runs `one` concurrently for each number below `count`, and returns the results in order.
-pub async fn many<T>(count: usize, one: impl AsyncFn(usize) -> T) -> Vec<T> {
+pub async fn run_concurrently<T>(count: usize, one: impl AsyncFn(usize) -> T) -> Vec<T> {
     stream::iter(0..count).map(|number| one(number)).buffered(WRITERS).collect().await
 }
 
 /// Returns a string field of a JSON response.
-pub fn text(answer: &Value, field: &str) -> String {
-    answer[field].as_str().unwrap_or_else(|| panic!("the response has no field {field}")).to_owned()
+pub fn string_field(response: &Value, field: &str) -> String {
+    response[field]
+        .as_str()
+        .unwrap_or_else(|| panic!("the response has no field {field}"))
+        .to_owned()
 }

@@ -11,7 +11,7 @@ use axum::extract::{Path, State};
 use axum::http::{Request, StatusCode};
 use axum::routing::post;
 use axum::{Json, Router};
-use crypto::key::{Key, Signed};
+use crypto::key::{Key, SigningInput};
 use crypto::{Header, SecretBytes, Suite};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -29,12 +29,13 @@ use wire::{
 };
 
 /// The signature algorithms to benchmark. Each uses a key named after the algorithm.
-pub const SIGNERS: [Algorithm; 3] = [Algorithm::EcdsaP256, Algorithm::Rsa2048, Algorithm::MlDsa65];
+pub const SIGNING_ALGORITHMS: [Algorithm; 3] =
+    [Algorithm::EcdsaP256, Algorithm::Rsa2048, Algorithm::MlDsa65];
 
 /// The baseline server. It runs in a child process, so that its CPU time is separate from the load
 /// generator's.
 #[derive(Debug)]
-pub struct Bare {
+pub struct BaselineServer {
     child: Child,
     pub address: SocketAddr,
     /// The CA certificate that clients must trust, in PEM.
@@ -42,12 +43,12 @@ pub struct Bare {
 }
 
 #[derive(Debug, Deserialize, Serialize)]
-struct Hello {
+struct ServerInfo {
     address: SocketAddr,
     ca: String,
 }
 
-impl Bare {
+impl BaselineServer {
     /// Starts the baseline server by running the current executable with `argument`, which must
     /// make it call [`serve`].
     pub fn start(argument: &str) -> Self {
@@ -58,7 +59,8 @@ impl Bare {
         let output = child.stdout.take().expect("it is piped");
         let mut line = String::new();
         BufReader::new(output).read_line(&mut line).expect("it says where it listens");
-        let Hello { address, ca } = serde_json::from_str(&line).expect("it is what `serve` wrote");
+        let ServerInfo { address, ca } =
+            serde_json::from_str(&line).expect("it is what `serve` wrote");
         Self { child, address, ca }
     }
 
@@ -67,7 +69,7 @@ impl Bare {
     }
 }
 
-impl Drop for Bare {
+impl Drop for BaselineServer {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
@@ -80,7 +82,7 @@ pub async fn serve() {
     let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
     let address = listener.local_addr().expect("it is bound");
-    let hello = Hello { address, ca: certificate.clone() };
+    let hello = ServerInfo { address, ca: certificate.clone() };
     let hello = serde_json::to_string(&hello).expect("strings are JSON");
     writeln!(std::io::stdout(), "{hello}").expect("stdout is open");
 
@@ -149,7 +151,7 @@ async fn decrypt(
 }
 
 fn signers() -> Router {
-    SIGNERS.into_iter().fold(Router::new(), |router, algorithm| {
+    SIGNING_ALGORITHMS.into_iter().fold(Router::new(), |router, algorithm| {
         let key = Arc::new(Key::generate(algorithm).expect("randomness"));
         router.route(&format!("/v1/keys/{algorithm}/sign"), post(sign).with_state(key))
     })
@@ -161,7 +163,7 @@ async fn sign(
 ) -> Result<Json<Signature>, StatusCode> {
     let (algorithm, message) = (key.algorithm(), item.message.unwrap_or_default());
     let (scheme, encoding) = (algorithm.signing_schemes()[0], algorithm.encodings()[0]);
-    let signature = key.sign(scheme, Signed::Message(&message.0), &[], encoding);
+    let signature = key.sign(scheme, SigningInput::Message(&message.0), &[], encoding);
     let signature = Bytes64(signature.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?).to_string();
     Ok(Json(Signature { signature, key: algorithm.to_string(), version: 1, scheme: scheme.into() }))
 }

@@ -7,14 +7,14 @@ use std::str::FromStr;
 use chaos_tests::dev_cluster::DevCluster;
 use wire::CreateKey;
 
-use crate::load::{Load, Request, Target};
+use crate::load::{LoadTarget, Request, Workload};
 
 /// Returns a load target that spreads connections over all nodes.
-pub fn target(cluster: &DevCluster) -> Target {
+pub fn target(cluster: &DevCluster) -> LoadTarget {
     let addresses = cluster.nodes.iter().map(|node| address(&node.address)).collect();
     let processes = cluster.nodes.iter().map(|node| node.process_id).collect();
     let ca = fs::read_to_string(&cluster.ca).expect("the CA is a file");
-    Target::new(addresses, processes, &cluster.token, &ca)
+    LoadTarget::new(addresses, processes, &cluster.token, &ca)
 }
 
 /// Returns the address of each node's metrics endpoint.
@@ -23,9 +23,9 @@ pub fn metrics(cluster: &DevCluster) -> Vec<SocketAddr> {
 }
 
 /// Returns a workload in which each request creates a new key whose name starts with `prefix`.
-pub fn create(target: &Target, prefix: &str) -> Load {
+pub fn create(target: &LoadTarget, prefix: &str) -> Workload {
     let (token, prefix) = (target.token.clone(), prefix.to_owned());
-    Load::new(move |name| {
+    Workload::new(move |name| {
         let key = CreateKey { name: format!("{prefix}-{name}"), ..CreateKey::default() };
         Request::json(&token, "/v1/keys", &key)
     })
@@ -36,8 +36,8 @@ fn address(text: &str) -> SocketAddr {
 }
 
 /// Reads a benchmark parameter from environment variable `name`, or returns the given default.
-pub fn size<T: FromStr>(name: &str, small: T) -> T {
-    std::env::var(name).map_or(small, |text| {
+pub fn env_or<T: FromStr>(name: &str, default: T) -> T {
+    std::env::var(name).map_or(default, |text| {
         text.parse().unwrap_or_else(|_| panic!("{name} must be a number, got {text}"))
     })
 }

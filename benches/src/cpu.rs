@@ -9,8 +9,9 @@ use std::fs;
 /// Panics if a process has exited.
 pub fn seconds(processes: &[u32]) -> f64 {
     let ticks: u32 = processes.iter().map(|process| ticks(*process)).sum();
-    let a_second = u32::try_from(rustix::param::clock_ticks_per_second()).expect("it is 100");
-    f64::from(ticks) / f64::from(a_second)
+    let ticks_per_second =
+        u32::try_from(rustix::param::clock_ticks_per_second()).expect("it is 100");
+    f64::from(ticks) / f64::from(ticks_per_second)
 }
 
 fn ticks(process: u32) -> u32 {
@@ -31,7 +32,7 @@ fn parse(stat: &str) -> Option<u32> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn a_name_with_brackets_moves_nothing() {
+    fn process_name_may_contain_parentheses() {
         let stat = "7 (a) b) S 1 7 7 0 -1 4194304 100 0 0 0 30 12 0 0 20 0 1 0 100 0";
         assert_eq!(super::parse(stat), Some(42));
         assert!(super::seconds(&[std::process::id()]) >= 0.0);

@@ -13,17 +13,17 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
-use crate::load::{Load, Request, Target};
+use crate::load::{LoadTarget, Request, Workload};
 use crate::scrape;
 
 const NODES: usize = 3;
-const START_MAX: Duration = Duration::from_mins(1);
-const POLL: Duration = Duration::from_millis(50);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A local three-node etcd cluster, killed on drop.
 #[derive(Debug)]
-pub struct Etcd {
-    nodes: Vec<Node>,
+pub struct EtcdCluster {
+    nodes: Vec<EtcdNode>,
     ca: String,
     version: String,
     // Declared last, so that the directory is deleted only after the etcd processes have stopped.
@@ -31,13 +31,13 @@ pub struct Etcd {
 }
 
 #[derive(Debug)]
-struct Node {
+struct EtcdNode {
     child: Child,
     client: SocketAddr,
     metrics: SocketAddr,
 }
 
-impl Etcd {
+impl EtcdCluster {
     pub async fn start() -> Self {
         let program = program();
         let folder = TempDir::with_prefix("strongroom-etcd-").expect("a temporary folder");
@@ -67,7 +67,7 @@ impl Etcd {
                 .args(["--peer-trusted-ca-file", "tls.crt", "--peer-client-cert-auth"])
                 .args(["--logger", "zap", "--log-level", "warn"]);
             let child = spawn(&mut command, &folder.path().join(format!("{name}.log")));
-            Node { child, client: *client, metrics: *metrics }
+            EtcdNode { child, client: *client, metrics: *metrics }
         });
         let nodes = nodes.collect();
         let etcd = Self { nodes, ca, version: version(&program), folder };
@@ -76,10 +76,10 @@ impl Etcd {
     }
 
     /// Returns a load target for all three etcd nodes, using HTTP/2 for gRPC.
-    pub fn target(&self) -> Target {
+    pub fn target(&self) -> LoadTarget {
         let addresses = self.nodes.iter().map(|node| node.client).collect();
         let processes = self.nodes.iter().map(|node| node.child.id()).collect();
-        Target::new(addresses, processes, "", &self.ca).http2()
+        LoadTarget::new(addresses, processes, "", &self.ca).http2()
     }
 
     pub fn metrics(&self) -> Vec<SocketAddr> {
@@ -103,17 +103,17 @@ impl Etcd {
     }
 
     async fn await_leader(&self) {
-        let give_up = Instant::now() + START_MAX;
-        let led = |node: &Node| {
+        let deadline = Instant::now() + START_TIMEOUT;
+        let led = |node: &EtcdNode| {
             scrape::page(node.metrics)
                 .is_ok_and(|page| scrape::read(&page, "etcd_server_has_leader") > 0.0)
         };
         while !self.nodes.iter().all(led) {
-            if Instant::now() > give_up {
+            if Instant::now() > deadline {
                 let log = fs::read_to_string(self.folder().join("e1.log")).unwrap_or_default();
-                panic!("etcd has no leader within {START_MAX:?}; the first node says:\n{log}");
+                panic!("etcd has no leader within {START_TIMEOUT:?}; the first node says:\n{log}");
             }
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -122,13 +122,13 @@ impl Etcd {
         const COUNT: u64 = 4;
         // In etcd, a range whose start and end are both a single zero byte selects all keys.
         let all = [field(1, &[0]), field(2, &[0]), vec![9 << 3, 1]].concat();
-        let answer = self.target().answer(&grpc("/etcdserverpb.KV/Range", &all)).await;
-        let message = answer.get(5..).expect("a gRPC message has a prefix of five bytes");
+        let response = self.target().send(&grpc("/etcdserverpb.KV/Range", &all)).await;
+        let message = response.get(5..).expect("a gRPC message has a prefix of five bytes");
         number(message, COUNT).expect("a RangeResponse")
     }
 }
 
-impl Drop for Etcd {
+impl Drop for EtcdCluster {
     fn drop(&mut self) {
         for node in &mut self.nodes {
             let _ = node.child.kill();
@@ -139,9 +139,9 @@ impl Drop for Etcd {
 
 /// Returns a workload in which each request puts a `bytes`-long value under a new key that starts
 /// with `prefix`.
-pub fn put(prefix: &str, bytes: usize) -> Load {
+pub fn put(prefix: &str, bytes: usize) -> Workload {
     let (prefix, value) = (prefix.to_owned(), vec![7; bytes]);
-    Load::new(move |name| {
+    Workload::new(move |name| {
         let key = format!("{prefix}-{name}");
         let put = [field(1, key.as_bytes()), field(2, &value)].concat();
         grpc("/etcdserverpb.KV/Put", &put)
@@ -206,9 +206,9 @@ fn program() -> PathBuf {
 }
 
 fn version(program: &Path) -> String {
-    let told = Command::new(program).arg("--version").output().expect("etcd can be started");
-    let told = String::from_utf8_lossy(&told.stdout);
-    let version = told.lines().find_map(|line| line.strip_prefix("etcd Version: "));
+    let output = Command::new(program).arg("--version").output().expect("etcd can be started");
+    let output = String::from_utf8_lossy(&output.stdout);
+    let version = output.lines().find_map(|line| line.strip_prefix("etcd Version: "));
     version.expect("etcd tells its version").to_owned()
 }
 
@@ -238,7 +238,7 @@ mod tests {
     use super::{field, number};
 
     #[test]
-    fn fields_are_as_protocol_buffers_have_them() {
+    fn fields_use_protobuf_encoding() {
         assert_eq!(field(1, b"ab"), b"\x0a\x02ab");
         assert_eq!(field(2, &[7; 300])[..3], [0x12, 0xac, 0x02]);
     }

@@ -30,7 +30,7 @@ use crate::cpu;
 
 /// The server under load: its processes, addresses and credentials.
 #[derive(Clone)]
-pub struct Target {
+pub struct LoadTarget {
     /// The server addresses. Connections are assigned to them round-robin.
     pub addresses: Vec<SocketAddr>,
     /// The IDs of all server processes whose CPU time is measured, including nodes that get no
@@ -38,7 +38,7 @@ pub struct Target {
     pub processes: Vec<u32>,
     pub token: String,
     protocol: Protocol,
-    expects_refusals: bool,
+    expects_401: bool,
     tls: Arc<ClientConfig>,
 }
 
@@ -51,7 +51,7 @@ pub enum Protocol {
 
 /// The requests that the load generator sends.
 #[derive(Clone)]
-pub enum Load {
+pub enum Workload {
     /// The same request each time.
     Same(Request),
     /// Each connection is assigned one of these requests and repeats it.
@@ -62,7 +62,7 @@ pub enum Load {
 
 /// How the load generator schedules requests.
 #[derive(Clone, Copy, Debug)]
-pub enum Pace {
+pub enum Pacing {
     /// Closed loop: each connection sends its next request when the previous response arrives.
     Closed,
     /// Open loop with this many requests per second in total. Latency is measured from each
@@ -72,10 +72,10 @@ pub enum Pace {
 
 /// The result of one measurement.
 #[derive(Clone, Debug)]
-pub struct Round {
+pub struct RoundResult {
     pub requests: u64,
     /// The number of completed requests, including those of the warm-up.
-    pub answered: u64,
+    pub completed: u64,
     pub seconds: f64,
     pub latency_us: Histogram<u64>,
     /// The CPU seconds used by the server processes.
@@ -84,7 +84,7 @@ pub struct Round {
     pub load_cpu: f64,
 }
 
-impl Target {
+impl LoadTarget {
     pub fn new(addresses: Vec<SocketAddr>, processes: Vec<u32>, token: &str, ca: &str) -> Self {
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(ca.as_bytes()) {
@@ -97,14 +97,7 @@ impl Target {
             .with_root_certificates(roots)
             .with_no_client_auth();
         let (protocol, tls) = (Protocol::Http1, Arc::new(config));
-        Self {
-            addresses,
-            processes,
-            token: token.to_owned(),
-            protocol,
-            expects_refusals: false,
-            tls,
-        }
+        Self { addresses, processes, token: token.to_owned(), protocol, expects_401: false, tls }
     }
 
     /// Returns a copy of this target that uses HTTP/2.
@@ -118,8 +111,8 @@ impl Target {
     /// Returns a copy of this target that sends no token and expects every response to be 401.
     /// Works only over HTTP/1.1.
     #[must_use]
-    pub fn for_strangers(&self) -> Self {
-        Self { token: String::new(), expects_refusals: true, ..self.clone() }
+    pub fn unauthenticated(&self) -> Self {
+        Self { token: String::new(), expects_401: true, ..self.clone() }
     }
 
     /// Returns a copy of this target that connects only to the address at `index`.
@@ -129,13 +122,13 @@ impl Target {
     }
 
     /// Sends one unmeasured JSON request and parses the response.
-    pub async fn ask<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> T {
-        let answer = self.answer(&Request::json(&self.token, path, body)).await;
-        serde_json::from_slice(&answer).expect("the answer is of this type")
+    pub async fn post_json<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> T {
+        let response = self.send(&Request::json(&self.token, path, body)).await;
+        serde_json::from_slice(&response).expect("the answer is of this type")
     }
 
     /// Sends one unmeasured request and returns the response body.
-    pub async fn answer(&self, request: &Request) -> Vec<u8> {
+    pub async fn send(&self, request: &Request) -> Vec<u8> {
         let mut connection = Connection::open(self, self.addresses[0]).await;
         connection.exchange(request).await
     }
@@ -156,11 +149,11 @@ impl Target {
     /// handshakes and a warm-up.
     pub async fn drive(
         &self,
-        load: &Load,
-        pace: Pace,
+        load: &Workload,
+        pace: Pacing,
         connections: usize,
         span: Duration,
-    ) -> Round {
+    ) -> RoundResult {
         let mut open = Vec::new();
         for index in 0..connections {
             let address = self.addresses[index % self.addresses.len()];
@@ -174,7 +167,13 @@ impl Target {
             .enumerate()
             .map(|(index, connection)| {
                 let schedule = Schedule { start, tickets: Arc::clone(&tickets), pace };
-                tokio::spawn(call(connection, index, load.clone(), schedule, measured.clone()))
+                tokio::spawn(run_client(
+                    connection,
+                    index,
+                    load.clone(),
+                    schedule,
+                    measured.clone(),
+                ))
             })
             .collect();
 
@@ -185,26 +184,26 @@ impl Target {
         let server_cpu = cpu::seconds(&self.processes) - server_cpu;
         let load_cpu = cpu::seconds(&own) - load_cpu;
 
-        let (mut latency_us, mut answered) = (histogram(), 0);
+        let (mut latency_us, mut completed) = (histogram(), 0);
         for caller in callers {
             let (seen, sent) = caller.await.expect("a client task failed");
             latency_us.add(&seen).expect("the histograms have the same bounds");
-            answered += sent;
+            completed += sent;
         }
         let (requests, seconds) = (latency_us.len(), span.as_secs_f64());
-        Round { requests, answered, seconds, latency_us, server_cpu, load_cpu }
+        RoundResult { requests, completed, seconds, latency_us, server_cpu, load_cpu }
     }
 }
 
-impl fmt::Debug for Target {
+impl fmt::Debug for LoadTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Target").field("addresses", &self.addresses).finish_non_exhaustive()
     }
 }
 
-impl Load {
+impl Workload {
     /// Returns a workload that repeats one JSON request.
-    pub fn same(target: &Target, path: &str, body: &impl Serialize) -> Self {
+    pub fn same(target: &LoadTarget, path: &str, body: &impl Serialize) -> Self {
         Self::Same(Request::json(&target.token, path, body))
     }
 
@@ -213,7 +212,7 @@ impl Load {
     }
 }
 
-impl fmt::Debug for Load {
+impl fmt::Debug for Workload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Same(request) => f.debug_tuple("Same").field(&request.path).finish(),
@@ -226,7 +225,7 @@ impl fmt::Debug for Load {
 struct Schedule {
     start: Instant,
     tickets: Arc<AtomicU64>,
-    pace: Pace,
+    pace: Pacing,
 }
 
 impl Schedule {
@@ -234,7 +233,7 @@ impl Schedule {
     /// latency. Returns `None` from `end` on.
     async fn next(&self, end: Instant) -> Option<Instant> {
         let now = Instant::now();
-        let Pace::Open(rate) = self.pace else { return (now < end).then_some(now) };
+        let Pacing::Open(rate) = self.pace else { return (now < end).then_some(now) };
         let ticket = self.tickets.fetch_add(1, Ordering::Relaxed);
         let due = self.start + Duration::from_nanos(ticket * 1_000_000_000 / u64::from(rate));
         if due >= end || due <= now {
@@ -248,23 +247,25 @@ impl Schedule {
 
 /// Runs one client. Returns the latencies within the measurement window and the total number of
 /// requests.
-async fn call(
+async fn run_client(
     mut connection: Connection,
     index: usize,
-    load: Load,
+    load: Workload,
     schedule: Schedule,
     measured: Range<Instant>,
 ) -> (Histogram<u64>, u64) {
     let mut latency_us = histogram();
-    let mut answered = 0;
+    let mut completed = 0;
     loop {
         let Some(since) = schedule.next(measured.end).await else { break };
         match &load {
-            Load::Same(request) => connection.exchange(request).await,
-            Load::Each(requests) => connection.exchange(&requests[index % requests.len()]).await,
-            Load::New(make) => connection.exchange(&make(format!("{index}-{answered}"))).await,
+            Workload::Same(request) => connection.exchange(request).await,
+            Workload::Each(requests) => {
+                connection.exchange(&requests[index % requests.len()]).await
+            }
+            Workload::New(make) => connection.exchange(&make(format!("{index}-{completed}"))).await,
         };
-        answered += 1;
+        completed += 1;
         let done = Instant::now();
         // Count requests by completion time, so that the rate is the true throughput during the
         // window.
@@ -273,7 +274,7 @@ async fn call(
             latency_us.saturating_record(waited.max(1));
         }
     }
-    (latency_us, answered)
+    (latency_us, completed)
 }
 
 fn histogram() -> Histogram<u64> {
@@ -286,7 +287,7 @@ enum Connection {
 }
 
 impl Connection {
-    async fn open(target: &Target, address: SocketAddr) -> Self {
+    async fn open(target: &LoadTarget, address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).await.expect("it listens");
         stream.set_nodelay(true).expect("it is TCP");
         let name = ServerName::try_from("127.0.0.1").expect("an address is a name");
@@ -294,7 +295,7 @@ impl Connection {
         let stream = tls.connect(name, stream).await.expect("it is the one we trust");
         match target.protocol {
             Protocol::Http1 => {
-                Self::Http1(Box::new(http1::Connection::new(stream, target.expects_refusals)))
+                Self::Http1(Box::new(http1::Connection::new(stream, target.expects_401)))
             }
             Protocol::Http2 => Self::Http2(http2::Connection::new(stream).await),
         }

@@ -7,15 +7,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    AUDIT_FORMAT, Attribution, Authority, Basis, BeginAudit, Change, Command, CreateKey,
-    Initialise, Intent, Member, NewEpoch, Principal, RotateKey, Standing, SwitchFormat, Target,
-    Tick, Token, Traits, Use, Uses, VersionUse, Wrapped,
+    AUDIT_FORMAT, Attribution, AuditedOperation, Authority, BeginAudit, Change, Command, CreateKey,
+    Initialise, IntendedOutcome, KeyChangeTarget, KeyTraits, Member, MembershipState, NewEpoch,
+    Principal, ReadSet, RotateKey, SwitchFormat, Tick, Token, Uses, VersionUse, WrappedMaterial,
 };
 use model_types::{
     Action, Algorithm, ClusterId, Epoch, KekId, KeyId, KeyName, Label, Lineage, MemberRole,
     Namespace, NodeId, OperationId, Purpose, Time, TokenId, Version,
 };
-use raft_store::{Addresses, Config, Replica};
+use raft_store::{AddressBook, Config, Replica};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
 use transport::testing::{FixedRoster, SoftwareIdentity};
@@ -30,25 +30,25 @@ const BLOB_BYTES: usize = 87;
 
 /// File-based peer discovery: each replica writes its address and public key to a shared directory.
 #[derive(Clone, Debug)]
-pub struct Meeting {
+pub struct PeerDiscovery {
     dir: PathBuf,
     roster: FixedRoster,
 }
 
 /// A running replica that accepts connections from its peers.
 #[derive(Debug)]
-pub struct Node {
+pub struct BenchNode {
     pub replica: Replica,
     pub dir: PathBuf,
     stop: CancellationToken,
 }
 
-impl Meeting {
+impl PeerDiscovery {
     pub fn at(dir: &Path) -> Self {
         Self { dir: dir.to_owned(), roster: FixedRoster::default() }
     }
 
-    fn card(&self, node: u64) -> PathBuf {
+    fn discovery_file(&self, node: u64) -> PathBuf {
         self.dir.join(format!("n{node}.card"))
     }
 
@@ -59,7 +59,7 @@ impl Meeting {
     /// Panics if the node's discovery file is malformed.
     pub async fn await_node(&self, node: u64) {
         let card = loop {
-            match fs::read(self.card(node)) {
+            match fs::read(self.discovery_file(node)) {
                 Ok(card) => break card,
                 Err(_) => sleep(Duration::from_millis(20)).await,
             }
@@ -70,9 +70,9 @@ impl Meeting {
     }
 }
 
-impl Addresses for Meeting {
+impl AddressBook for PeerDiscovery {
     fn peer_address(&self, node: NodeId) -> Option<String> {
-        let card = fs::read(self.card(node.0)).ok()?;
+        let card = fs::read(self.discovery_file(node.0)).ok()?;
         serde_json::from_slice::<(String, Vec<u8>)>(&card).ok().map(|(address, _)| address)
     }
 
@@ -82,25 +82,25 @@ impl Addresses for Meeting {
     }
 }
 
-impl Node {
+impl BenchNode {
     /// Creates or reopens a replica, and returns it with the time that this took.
     ///
     /// # Panics
     ///
     /// Panics if the replica fails to start.
     pub async fn start(
-        meeting: &Meeting,
+        discovery: &PeerDiscovery,
         node: u64,
         adjust: impl FnOnce(&mut Config),
     ) -> (Self, Duration) {
         let identity = SoftwareIdentity::generate();
-        let dir = meeting.dir.join(format!("n{node}"));
+        let dir = discovery.dir.join(format!("n{node}"));
         let mut config = Config::new(&dir, NodeId(node), CLUSTER, LINEAGE);
         adjust(&mut config);
-        let roster = Arc::new(meeting.roster.clone());
+        let roster = Arc::new(discovery.roster.clone());
         let peers = Peers::new(Arc::new(identity.clone()), roster, Options::default());
         let peers = peers.expect("peers");
-        let addresses = Arc::new(meeting.clone());
+        let addresses = Arc::new(discovery.clone());
         let began = Instant::now();
         let replica = if dir.join("node.json").exists() {
             let opened = Replica::open(config, peers.clone(), addresses).await;
@@ -112,9 +112,9 @@ impl Node {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
         let card = serde_json::to_vec(&(address, identity.spki())).expect("it is plain data");
-        let aside = meeting.dir.join(format!("n{node}.aside"));
+        let aside = discovery.dir.join(format!("n{node}.aside"));
         fs::write(&aside, card).expect("write succeeds");
-        fs::rename(aside, meeting.card(node)).expect("it is published");
+        fs::rename(aside, discovery.discovery_file(node)).expect("it is published");
         let stop = CancellationToken::new();
         let service = Arc::new(replica.handler());
         let serving = {
@@ -132,15 +132,16 @@ impl Node {
 }
 
 /// Commits a command, asserts that it succeeded, and returns its latency.
-pub async fn done(node: &Node, command: Command) -> Duration {
+pub async fn commit_command(node: &BenchNode, command: Command) -> Duration {
     let began = Instant::now();
-    let committed = node.replica.propose(command, in_time()).await.expect("the proposal commits");
+    let committed =
+        node.replica.propose(command, long_deadline()).await.expect("the proposal commits");
     assert!(committed.outcome.is_ok(), "{:?}", committed.outcome);
     began.elapsed()
 }
 
 /// Returns a deadline long enough for any replica operation in the benchmarks.
-pub fn in_time() -> Instant {
+pub fn long_deadline() -> Instant {
     Instant::now() + Duration::from_mins(5)
 }
 
@@ -176,7 +177,7 @@ fn blob(number: u64, version: u32) -> Vec<u8> {
 
 /// Wraps a change in a command, as if a client had requested it. `number` determines the operation
 /// ID and must be unique.
-fn told(number: u64, change: Change) -> Command {
+fn client_command(number: u64, change: Change) -> Command {
     Command {
         at: now(),
         operation: OperationId(id(1, number)),
@@ -197,20 +198,21 @@ fn name(key: u64) -> KeyName {
 }
 
 pub fn create_key(number: u64, key: u64) -> Command {
-    told(number, Change::from(new_key(key, Namespace::default(), name(key))))
+    client_command(number, Change::from(new_key(key, Namespace::default(), name(key))))
 }
 
 pub fn rotate_key(number: u64, key: u64, from: u32) -> Command {
-    let target = Target { namespace: Namespace::default(), name: name(key), revision: None };
-    let wrapped = Wrapped { epoch: Epoch(1), blob: blob(key, from + 1) };
-    told(number, Change::from(RotateKey { target, from: Version(from), wrapped }))
+    let target =
+        KeyChangeTarget { namespace: Namespace::default(), name: name(key), revision: None };
+    let wrapped = WrappedMaterial { epoch: Epoch(1), blob: blob(key, from + 1) };
+    client_command(number, Change::from(RotateKey { target, from: Version(from), wrapped }))
 }
 
 /// Returns the commands that enable the audit log, after which every change produces an audit leaf.
 pub fn begin_audit() -> [Command; 2] {
     let begin = BeginAudit { name: "strongroom".into(), segment_level: 16 };
     [SwitchFormat { to: AUDIT_FORMAT }.into(), begin.into()]
-        .map(|change| Command { by: Principal::Cluster, ..told(u64::MAX, change) })
+        .map(|change| Command { by: Principal::Cluster, ..client_command(u64::MAX, change) })
 }
 
 /// Builds the command that records `count` encryptions. Unless `is_counted`, they are marked as
@@ -219,7 +221,7 @@ pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Comma
     let (roles, namespace, policies, anchors, valid_until) = Default::default();
     let by = Principal::Token(TokenId(id(4, 1)));
     let basis =
-        Basis { key: Some(name(key)), by, roles, namespace, policies, anchors, valid_until };
+        ReadSet { key: Some(name(key)), by, roles, namespace, policies, anchors, valid_until };
     let used = VersionUse {
         key: key_id(key),
         version: Version(1),
@@ -229,7 +231,7 @@ pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Comma
         bytes: 64,
         protected_bytes: 64,
     };
-    let one = |at| Use {
+    let one = |at| AuditedOperation {
         operation: OperationId(id(5, number * count + at)),
         attribution: Attribution {
             action: Action::Encrypt,
@@ -242,19 +244,19 @@ pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Comma
         },
         basis: 0,
         decided_at: None,
-        intent: Intent::Release,
+        intent: IntendedOutcome::Release,
         versions: vec![used],
         aad: None,
         again: None,
     };
     let batch = Uses { bases: vec![basis], uses: (0..count).map(one).collect(), ..Uses::default() };
-    Command { by: Principal::Cluster, ..told(number, batch.into()) }
+    Command { by: Principal::Cluster, ..client_command(number, batch.into()) }
 }
 
 /// Builds a command that advances the cluster's replicated clock to the current time.
 pub fn tick(number: u64) -> Command {
     let readings = BTreeMap::from([(NodeId(1), now())]);
-    Command { by: Principal::Cluster, ..told(number, Change::from(Tick { readings })) }
+    Command { by: Principal::Cluster, ..client_command(number, Change::from(Tick { readings })) }
 }
 
 /// Returns the primary version of benchmark key number `key`, or `None` if it does not exist.
@@ -279,9 +281,9 @@ fn new_key(key: u64, namespace: Namespace, name: KeyName) -> CreateKey {
             [("team", "payments")].map(|(name, value)| (label(name), label(value))),
         ),
         rotation_period: None,
-        traits: Traits::default(),
+        traits: KeyTraits::default(),
         deletion_protection: false,
-        wrapped: Wrapped { epoch: Epoch(1), blob: blob(key, 1) },
+        wrapped: WrappedMaterial { epoch: Epoch(1), blob: blob(key, 1) },
     }
 }
 
@@ -310,7 +312,7 @@ pub fn initialise() -> Command {
             peer_address: "127.0.0.1:2".into(),
             zone: None,
             role: MemberRole::Voter,
-            standing: Standing::Admitted,
+            standing: MembershipState::Admitted,
             joined_at: now(),
         },
         epoch: NewEpoch {
@@ -331,5 +333,5 @@ pub fn initialise() -> Command {
         authority: Authority { certificate_pem: String::new(), key: ca.clone() },
         authority_key: new_key(u64::MAX, Namespace::system(), ca),
     };
-    Command { by: Principal::Cluster, ..told(u64::MAX, Change::from(first)) }
+    Command { by: Principal::Cluster, ..client_command(u64::MAX, Change::from(first)) }
 }

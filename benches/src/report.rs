@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 
-use crate::load::Round;
+use crate::load::RoundResult;
 
 /// The median, minimum and maximum of a set of values.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
@@ -17,7 +17,7 @@ pub struct Spread {
 
 /// The results of one benchmark scenario, aggregated over all rounds.
 #[derive(Clone, Debug, Serialize)]
-pub struct Row {
+pub struct ResultRow {
     pub subject: String,
     pub requests: u64,
     pub rate: Spread,
@@ -54,7 +54,11 @@ impl Spread {
 
     /// Summarizes the ratio of a metric between two scenarios. Ratios are taken per round, so that
     /// noise common to both cancels out.
-    pub fn of_ratios(over: &[Round], under: &[Round], of: impl Fn(&Round) -> f64) -> Self {
+    pub fn from_ratios(
+        over: &[RoundResult],
+        under: &[RoundResult],
+        of: impl Fn(&RoundResult) -> f64,
+    ) -> Self {
         Self::of(over.iter().zip(under).map(|(over, under)| of(over) / of(under)))
     }
 
@@ -64,8 +68,8 @@ impl Spread {
     }
 }
 
-impl Row {
-    pub fn new(subject: &str, rounds: &[Round]) -> Self {
+impl ResultRow {
+    pub fn new(subject: &str, rounds: &[RoundResult]) -> Self {
         let mut latency_us = rounds[0].latency_us.clone();
         for round in &rounds[1..] {
             latency_us.add(&round.latency_us).expect("the histograms have the same bounds");
@@ -86,50 +90,50 @@ impl Row {
 }
 
 /// Returns the requests per second of a round.
-pub fn rate(round: &Round) -> f64 {
+pub fn rate(round: &RoundResult) -> f64 {
     count(round) / round.seconds
 }
 
 /// Returns the server's CPU microseconds per request.
-pub fn server_cpu_us(round: &Round) -> f64 {
+pub fn server_cpu_us(round: &RoundResult) -> f64 {
     each_us(round, round.server_cpu)
 }
 
 /// Returns the load generator's CPU microseconds per request.
-pub fn load_cpu_us(round: &Round) -> f64 {
+pub fn load_cpu_us(round: &RoundResult) -> f64 {
     each_us(round, round.load_cpu)
 }
 
-fn each_us(round: &Round, seconds: f64) -> f64 {
+fn each_us(round: &RoundResult, seconds: f64) -> f64 {
     seconds * 1e6 / count(round)
 }
 
 #[expect(clippy::cast_precision_loss, reason = "a count of requests is far below 2^52")]
-fn count(round: &Round) -> f64 {
+fn count(round: &RoundResult) -> f64 {
     round.requests as f64
 }
 
 /// The description of a performance threshold, and whether it was met.
-pub type Bar = (&'static str, bool);
+pub type ThresholdResult = (&'static str, bool);
 
 /// Prints whether each threshold was met. A miss fails only a full-size run, because short runs are
 /// too noisy.
-pub fn judge(bars: &[Bar], is_full_size: bool) -> ExitCode {
-    for (bar, holds) in bars {
+pub fn report_thresholds(thresholds: &[ThresholdResult], is_full_size: bool) -> ExitCode {
+    for (bar, holds) in thresholds {
         println!("{}: {bar}", if *holds { "holds" } else { "MISSED" });
     }
-    let is_missed = is_full_size && bars.iter().any(|(_, holds)| !holds);
+    let is_missed = is_full_size && thresholds.iter().any(|(_, holds)| !holds);
     if is_missed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
 /// Formats the results as a Markdown table.
-pub fn table(rows: &[Row]) -> String {
+pub fn table(rows: &[ResultRow]) -> String {
     let mut table = "| subject | requests/s | server CPU µs/request | load CPU µs/request | p50 ms | p99 ms | p99.9 ms |\n\
                      |---|---|---|---|---|---|---|\n"
         .to_owned();
     let ms = |us: u64| format!("{}.{:02}", us / 1_000, us % 1_000 / 10);
     for row in rows {
-        let Row { subject, rate, server_cpu_us, load_cpu_us, .. } = row;
+        let ResultRow { subject, rate, server_cpu_us, load_cpu_us, .. } = row;
         let (p50, p99, p999) = (ms(row.p50_us), ms(row.p99_us), ms(row.p999_us));
         let (rate, server, load) = (rate.show(0), server_cpu_us.show(1), load_cpu_us.show(1));
         writeln!(table, "| {subject} | {rate} | {server} | {load} | {p50} | {p99} | {p999} |")
@@ -140,18 +144,18 @@ pub fn table(rows: &[Row]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{ExitCode, Spread, judge};
+    use super::{ExitCode, Spread, report_thresholds};
 
     #[test]
-    fn a_missed_bar_fails_a_full_run_and_no_sample() {
-        let bars = [("held", true), ("missed", false)];
-        assert_eq!(judge(&bars, true), ExitCode::FAILURE);
-        assert_eq!(judge(&bars, false), ExitCode::SUCCESS);
-        assert_eq!(judge(&bars[..1], true), ExitCode::SUCCESS);
+    fn missed_threshold_fails_only_a_full_run() {
+        let thresholds = [("held", true), ("missed", false)];
+        assert_eq!(report_thresholds(&thresholds, true), ExitCode::FAILURE);
+        assert_eq!(report_thresholds(&thresholds, false), ExitCode::SUCCESS);
+        assert_eq!(report_thresholds(&thresholds[..1], true), ExitCode::SUCCESS);
     }
 
     #[test]
-    fn the_middle_of_an_even_number_lies_between_two() {
+    fn median_of_an_even_count_is_the_midpoint() {
         assert_eq!(Spread::of([4.0, 1.0, 2.0]), Spread { median: 2.0, min: 1.0, max: 4.0 });
         assert!((Spread::of([4.0, 1.0]).median - 2.5).abs() < 1e-9);
         assert_eq!(Spread::of([0.25, 0.5, 0.75]).show(2), "0.50 (0.25 to 0.75)");

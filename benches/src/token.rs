@@ -8,19 +8,19 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;
 
-use chaos_tests::joining_node::Home;
+use chaos_tests::joining_node::NodeFiles;
 use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
 use cryptoki::mechanism::Mechanism;
 use cryptoki::mechanism::aead::GcmParams;
 use cryptoki::object::{Attribute, ObjectClass, ObjectHandle};
 use cryptoki::session::{Session, UserType};
 use cryptoki::types::AuthPin;
-use hsm::{KekId, Options, PinSource, Pkcs11Config, RefusedPin, Slot, TokenConfig};
+use hsm::{KekId, PinSource, Pkcs11Config, PoolOptions, RejectedPinPolicy, Slot, TokenConfig};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 const NODE: &str = "raw";
-const IV: usize = 12;
+const IV_BYTES: usize = 12;
 
 /// Runs one benchmark phase in a child process against the HSM token in `home`, and returns its
 /// stdout.
@@ -28,17 +28,21 @@ const IV: usize = 12;
 /// # Panics
 ///
 /// Panics if the child fails.
-pub fn ask(home: &Home, turn: &str) -> String {
+pub fn run_phase(home: &NodeFiles, phase: &str) -> String {
     let mut command = Command::new(std::env::current_exe().expect("this program"));
-    command.arg(turn).arg(&home.folder);
+    command.arg(phase).arg(&home.folder);
     if let Some(token) = &home.hsm {
         command.arg(&token.module).arg(&token.token_label);
         command.env("SOFTHSM2_CONF", &token.softhsm2_conf);
     }
     let output = command.output().expect("it runs");
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success(), "{turn}: {said}{}", String::from_utf8_lossy(&output.stderr));
-    said.into_owned()
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        output.status.success(),
+        "{phase}: {stdout}{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    stdout.into_owned()
 }
 
 /// Runs one benchmark phase in a child process, and parses its output as a rate.
@@ -46,28 +50,28 @@ pub fn ask(home: &Home, turn: &str) -> String {
 /// # Panics
 ///
 /// Panics if the output is not a number.
-pub fn ask_rate(home: &Home, turn: &str) -> f64 {
-    let said = ask(home, turn);
-    said.trim().parse().unwrap_or_else(|_| panic!("{turn}: no rate in {said:?}"))
+pub fn run_rate_phase(home: &NodeFiles, phase: &str) -> f64 {
+    let stdout = run_phase(home, phase);
+    stdout.trim().parse().unwrap_or_else(|_| panic!("{phase}: no rate in {stdout:?}"))
 }
 
 /// The HSM token under test, and the directory that holds its PIN and the data passed between
 /// phases.
 #[derive(Clone, Debug)]
-pub struct Subject {
+pub struct BenchToken {
     folder: PathBuf,
     /// The PKCS#11 module path and token label, or `None` for the embedded software token.
     pkcs11: Option<(PathBuf, String)>,
 }
 
-impl Subject {
+impl BenchToken {
     /// Parses the phase name and the HSM token from a child process's arguments. Returns `None` in
     /// the parent process.
-    pub fn asked() -> Option<(String, Self)> {
+    pub fn from_args() -> Option<(String, Self)> {
         let mut words = std::env::args().skip(1);
-        let (turn, folder) = (words.next()?, words.next()?.into());
+        let (phase, folder) = (words.next()?, words.next()?.into());
         let pkcs11 = words.next().zip(words.next()).map(|(module, label)| (module.into(), label));
-        Some((turn, Self { folder, pkcs11 }))
+        Some((phase, Self { folder, pkcs11 }))
     }
 
     /// Saves a value as JSON for a later benchmark phase.
@@ -75,7 +79,7 @@ impl Subject {
     /// # Panics
     ///
     /// Panics if the file cannot be written.
-    pub fn leave(&self, name: &str, what: &impl Serialize) {
+    pub fn save(&self, name: &str, what: &impl Serialize) {
         let text = serde_json::to_vec(what).expect("JSON");
         fs::write(self.folder.join(name), text).expect("written");
     }
@@ -85,7 +89,7 @@ impl Subject {
     /// # Panics
     ///
     /// Panics if the file is missing.
-    pub fn find<T: DeserializeOwned>(&self, name: &str) -> T {
+    pub fn load<T: DeserializeOwned>(&self, name: &str) -> T {
         let text = fs::read(self.folder.join(name)).expect("it was left");
         serde_json::from_slice(&text).expect("JSON")
     }
@@ -107,12 +111,12 @@ impl Subject {
                 token_label: token_label.clone(),
                 serial: None,
                 pin: PinSource::File(pin),
-                tries: self.folder.clone(),
-                refused_pin: RefusedPin::Withhold,
+                pin_history_dir: self.folder.clone(),
+                refused_pin: RejectedPinPolicy::Withhold,
                 accept: [].into(),
             }),
         };
-        let slot = Slot::open(config, Options { workers, ..Options::default() });
+        let slot = Slot::open(config, PoolOptions { workers, ..PoolOptions::default() });
         let slot = slot.expect("the token opens");
         slot.node_keys(NODE).await.expect("its keys");
         slot
@@ -124,7 +128,7 @@ impl Subject {
     /// # Panics
     ///
     /// Panics if the login fails.
-    pub fn log_in(&self, threads: usize) -> Option<Raw> {
+    pub fn log_in(&self, threads: usize) -> Option<RawToken> {
         let (module, label) = self.pkcs11.as_ref()?;
         let library = Pkcs11::new(module).expect("a PKCS#11 module");
         let arguments = CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK);
@@ -137,7 +141,7 @@ impl Subject {
             (0..threads).map(|_| library.open_rw_session(slot).expect("a session")).collect();
         let pin = fs::read_to_string(self.folder.join("pin")).expect("the PIN");
         sessions[0].login(UserType::User, Some(&AuthPin::from(pin.trim()))).expect("logged in");
-        Some(Raw { library, sessions })
+        Some(RawToken { library, sessions })
     }
 }
 
@@ -148,29 +152,29 @@ impl Subject {
 /// Panics if the HSM fails.
 pub async fn put_kek(slot: &Slot, kek: KekId) -> Vec<u8> {
     let own = slot.node_keys(NODE).await.expect("its keys").enrolment_spki;
-    let made = slot.make_epoch(kek, vec![own]).await.expect("a KEK");
+    let made = slot.generate_kek(kek, vec![own]).await.expect("a KEK");
     let share = made.shares[0].clone();
-    slot.accept_share(kek, share, made.canary.clone()).await.expect("it is taken in");
+    slot.import_kek(kek, share, made.canary.clone()).await.expect("it is taken in");
     made.canary
 }
 
 /// Direct access to a PKCS#11 token with one thread per session, without the server's queueing,
 /// recovery or async layers.
 #[derive(Debug)]
-pub struct Raw {
+pub struct RawToken {
     library: Pkcs11,
     sessions: Vec<Session>,
 }
 
 /// A key wrapped under a KEK, with its AAD.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct Blob {
+pub struct WrappedBlob {
     /// The 12-byte IV, the ciphertext and the 16-byte tag.
     pub sealed: Vec<u8>,
     pub aad: Vec<u8>,
 }
 
-impl Raw {
+impl RawToken {
     /// Looks up the PKCS#11 object handle of a KEK.
     ///
     /// # Panics
@@ -220,8 +224,12 @@ impl Raw {
 /// # Panics
 ///
 /// Panics unless the result is a 32-byte key.
-pub fn open(session: &Session, kek: ObjectHandle, Blob { sealed, aad }: &Blob) -> Vec<u8> {
-    let (iv, ciphertext) = sealed.split_at(IV);
+pub fn open(
+    session: &Session,
+    kek: ObjectHandle,
+    WrappedBlob { sealed, aad }: &WrappedBlob,
+) -> Vec<u8> {
+    let (iv, ciphertext) = sealed.split_at(IV_BYTES);
     let mut iv = iv.to_vec();
     let parameters = GcmParams::new(&mut iv, aad, 128.into()).expect("parameters");
     let opened = session.decrypt(&Mechanism::AesGcm(parameters), kek, ciphertext);

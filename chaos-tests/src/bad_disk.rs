@@ -14,7 +14,7 @@ use crate::tools;
 
 /// A disk fault to inject.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Fault {
+pub enum DiskFault {
     /// `fsync`, `fdatasync` and `sync_file_range` fail with EIO.
     SyncFails,
     /// Only `fdatasync` fails. Strongroom calls it on sled's files, whereas sled itself uses the
@@ -32,8 +32,8 @@ pub enum Fault {
     Torn,
 }
 
-impl Fault {
-    fn word(self) -> &'static str {
+impl DiskFault {
+    fn as_str(self) -> &'static str {
         match self {
             Self::SyncFails => "eio-sync",
             Self::FdatasyncFails => "eio-fdatasync",
@@ -54,7 +54,7 @@ pub struct BadDisk {
 }
 
 const CONTROL_BYTES: u64 = 4096;
-const PATTERN_AT: u64 = 64;
+const PATTERN_OFFSET: u64 = 64;
 
 impl BadDisk {
     pub fn new(folder: &Path, name: &str) -> Self {
@@ -73,12 +73,12 @@ impl BadDisk {
 
     /// Starts injecting `fault` on paths that match the glob `pattern`, in which `*` also matches
     /// `/`.
-    pub fn fail(&self, fault: Fault, pattern: &str) {
+    pub fn fail(&self, fault: DiskFault, pattern: &str) {
         self.heal();
         let _ = fs::remove_file(self.hits_file());
         // Write the fault's name last, because that activates the fault.
-        self.write(PATTERN_AT, pattern);
-        self.write(0, fault.word());
+        self.write(PATTERN_OFFSET, pattern);
+        self.write(0, fault.as_str());
     }
 
     pub fn heal(&self) {

@@ -26,7 +26,7 @@ use crate::history::{History, Operation};
 
 /// The result of checking a history for linearizability.
 #[derive(Debug, Default)]
-pub struct Judgement {
+pub struct LinearizabilityReport {
     pub keys: usize,
     pub operations: usize,
     pub longest: usize,
@@ -36,9 +36,9 @@ pub struct Judgement {
 }
 
 /// Checks the history for linearizability, spending at most `limit` on each key.
-pub fn check(history: &History, limit: Duration) -> Judgement {
+pub fn check(history: &History, limit: Duration) -> LinearizabilityReport {
     let start = Instant::now();
-    let mut judgement = Judgement::default();
+    let mut judgement = LinearizabilityReport::default();
     for (key, operations) in history.by_key() {
         judgement.keys += 1;
         judgement.operations += operations.len();
@@ -60,7 +60,7 @@ pub fn check_key(operations: &[&Operation], limit: Duration) -> Verdict {
     Search::new(operations).run(limit)
 }
 
-impl fmt::Display for Judgement {
+impl fmt::Display for LinearizabilityReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,

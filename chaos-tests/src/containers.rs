@@ -20,12 +20,12 @@ use crate::dev_cluster::binary;
 use crate::isolated::run_test_under;
 use crate::program::{self, ProgramError};
 use crate::requirements::tool;
-use crate::workload::Called;
+use crate::workload::WorkloadTarget;
 
 /// The Dockerfile's default base image for compiling.
 const BUILD_BASE: &str = "rust:1.95-bookworm";
-const SERVE_MAX: Duration = Duration::from_mins(2);
-const POLL: Duration = Duration::from_millis(50);
+const SERVE_TIMEOUT: Duration = Duration::from_mins(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Re-runs the calling test in the Docker engine's network namespace, where the published ports are
 /// reachable. Returns `true` in that inner run, and `false` in the outer run once the inner one has
@@ -46,13 +46,13 @@ pub fn enter(module: &str, test: &str) -> bool {
 }
 
 /// Runs a program without input and returns its output.
-pub fn said(command: &mut Command) -> Result<String, ProgramError> {
+pub fn try_run(command: &mut Command) -> Result<String, ProgramError> {
     program::run(command.stdin(Stdio::null()))
 }
 
 /// Runs a program and returns its output. Panics on failure.
 pub fn run(command: &mut Command) -> String {
-    said(command).unwrap_or_else(|why| panic!("{why}"))
+    try_run(command).unwrap_or_else(|why| panic!("{why}"))
 }
 
 /// Returns a command for `/usr/bin/<program>`, so that Debian's version is used regardless of
@@ -79,7 +79,7 @@ pub struct Checkout {
 
 impl Checkout {
     pub fn fresh() -> Self {
-        base();
+        build_stub_base_image();
         let folder = TempDir::with_prefix("strongroom-checkout-").expect("a temporary folder");
         let checkout = Self { folder, compose_files: vec!["docker-compose.yml"] };
         checkout.update();
@@ -139,7 +139,7 @@ impl Checkout {
     }
 
     /// Runs shell commands in the checkout, where `strongroom` is the program under test.
-    pub fn type_in(&self, lines: &str) -> String {
+    pub fn run_script(&self, lines: &str) -> String {
         // Debian installs Compose as `docker-compose`.
         let lines = lines.replace("docker compose ", "docker-compose ");
         let programs = self.path().join("programs");
@@ -169,11 +169,14 @@ impl Checkout {
 impl Drop for Checkout {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            println!("{}", said(&mut self.compose(&["ps"])).unwrap_or_else(|why| why.to_string()));
+            println!(
+                "{}",
+                try_run(&mut self.compose(&["ps"])).unwrap_or_else(|why| why.to_string())
+            );
             let logs = ["logs", "--no-color", "--tail", "30"];
-            println!("{}", said(&mut self.compose(&logs)).unwrap_or_else(|why| why.to_string()));
+            println!("{}", try_run(&mut self.compose(&logs)).unwrap_or_else(|why| why.to_string()));
         }
-        if let Err(why) = said(&mut self.compose(&["down", "--volumes", "--timeout", "1"])) {
+        if let Err(why) = try_run(&mut self.compose(&["down", "--volumes", "--timeout", "1"])) {
             println!("{why}");
         }
     }
@@ -190,7 +193,7 @@ pub struct Containers<'a> {
     token: String,
 }
 
-impl Called for Containers<'_> {
+impl WorkloadTarget for Containers<'_> {
     fn client_with(&self, attempt: Duration) -> Client {
         Client::builder([8443, 8453, 8463].map(|port| format!("https://localhost:{port}")))
             .ca_file(&self.ca)
@@ -204,7 +207,7 @@ impl Called for Containers<'_> {
 
 impl<'a> Containers<'a> {
     /// Connects using the CA certificate and token that the Compose cluster wrote to `folder`.
-    pub fn of(checkout: &'a Checkout, folder: &str) -> Self {
+    pub fn new(checkout: &'a Checkout, folder: &str) -> Self {
         let folder = checkout.path().join(folder);
         let token = fs::read_to_string(folder.join("token")).expect("a token for callers");
         Self { checkout, ca: folder.join("ca.pem"), token: token.trim().to_owned() }
@@ -216,7 +219,7 @@ impl<'a> Containers<'a> {
 
     pub async fn leader(&self) -> usize {
         let client = self.client_with(Duration::from_millis(500));
-        let give_up = Instant::now() + SERVE_MAX;
+        let give_up = Instant::now() + SERVE_TIMEOUT;
         loop {
             for node in 0..NODES.len() {
                 let node_alone = client.pinned(node).with_deadline(Duration::from_millis(500));
@@ -224,21 +227,21 @@ impl<'a> Containers<'a> {
                     return node;
                 }
             }
-            assert!(Instant::now() < give_up, "no leader within {SERVE_MAX:?}");
-            sleep(POLL).await;
+            assert!(Instant::now() < give_up, "no leader within {SERVE_TIMEOUT:?}");
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     pub async fn await_serving(&self, node: usize) {
         let client = self.client().pinned(node).with_deadline(Duration::from_secs(1));
-        let give_up = Instant::now() + SERVE_MAX;
+        let give_up = Instant::now() + SERVE_TIMEOUT;
         loop {
             let seen = client.health().await;
             if let Ok(Health { phase: Phase::Serving, leader: Some(_), .. }) = seen {
                 return;
             }
             assert!(Instant::now() < give_up, "{} does not serve, but says {seen:?}", NODES[node]);
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -292,8 +295,8 @@ COPY toolchain /usr/local/
 
 /// Builds a stub for the Dockerfile's Rust base image. Its `cargo` outputs the binary under test
 /// instead of compiling.
-fn base() {
-    if said(&mut docker(&["image", "inspect", BUILD_BASE])).is_ok() {
+fn build_stub_base_image() {
+    if try_run(&mut docker(&["image", "inspect", BUILD_BASE])).is_ok() {
         return;
     }
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -24,23 +24,23 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 use wire::{ClusterStatus, Health, Minting, Phase, Policy, PutPolicy, Role};
 
-pub use self::archive::{Stored, pack};
+pub use self::archive::{ClusterArchive, pack};
 pub(crate) use self::node::NodeDescription;
-use self::node::POLL;
+use self::node::POLL_INTERVAL;
 pub use self::node::{Node, SoftHsm};
-pub use self::options::{Hsm, Plan, Wire};
+pub use self::options::{ClusterOptions, Hsm, PeerNetwork};
 use self::ports::Ports;
 pub use self::ports::reserve_address;
 pub use self::process::binary;
-use self::process::show_end;
+use self::process::print_log_tail;
 pub(crate) use self::process::signal;
 pub(crate) use self::process::spawn;
-use crate::proxy::PeerWire;
+use crate::proxy::PeerProxy;
 pub use rustix::process::Signal;
 
 /// The `cluster.json` file that `strongroom dev` writes to its data directory.
 #[derive(Debug, Deserialize)]
-struct Description {
+struct ClusterDescription {
     ca: PathBuf,
     token: String,
     operator_key: PathBuf,
@@ -54,42 +54,44 @@ pub struct DevCluster {
     pub token: String,
     pub operator_key: PathBuf,
     pub nodes: Vec<Node>,
-    pub wire: Option<PeerWire>,
+    pub proxy: Option<PeerProxy>,
     ports: Option<Ports>,
     binary: PathBuf,
     dev: Child,
     folder: Option<TempDir>,
 }
 
-const START_MAX: Duration = Duration::from_mins(3);
-const SERVE_MAX: Duration = Duration::from_mins(1);
+const START_TIMEOUT: Duration = Duration::from_mins(3);
+const SERVE_TIMEOUT: Duration = Duration::from_mins(1);
 
 impl DevCluster {
     /// Starts a cluster whose nodes run for the first time.
-    pub async fn bootstrap(plan: &Plan) -> Self {
+    pub async fn bootstrap(plan: &ClusterOptions) -> Self {
         let ports = Ports::reserve();
-        Self::bootstrap_on(plan, &ports).await.keeping(ports)
+        Self::bootstrap_on(plan, &ports).await.with_ports(ports)
     }
 
     /// Keeps the ports reserved until the cluster is dropped.
-    fn keeping(mut self, ports: Ports) -> Self {
+    fn with_ports(mut self, ports: Ports) -> Self {
         self.ports = Some(ports);
         self
     }
 
-    async fn bootstrap_on(plan: &Plan, ports: &Ports) -> Self {
+    async fn bootstrap_on(plan: &ClusterOptions, ports: &Ports) -> Self {
         let binary = binary();
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
         let routes = ports.proxy_routes(plan.nodes);
-        let wire = match plan.wire {
-            Wire::Direct => None,
-            Wire::Proxied => Some(PeerWire::start(&routes).await.expect("free ports")),
-            Wire::Taped => Some(PeerWire::start_taped(&routes).await.expect("free ports")),
+        let wire = match plan.network {
+            PeerNetwork::Direct => None,
+            PeerNetwork::Proxied => Some(PeerProxy::start(&routes).await.expect("free ports")),
+            PeerNetwork::Recorded => {
+                Some(PeerProxy::start_recording(&routes).await.expect("free ports"))
+            }
         };
         let data = folder.path().join("data");
         let mut command = Command::new(&binary);
         command.arg("dev").arg("--data-dir").arg(&data);
-        command.args(["--nodes", &plan.nodes.to_string(), "--hsm", plan.hsm.word()]);
+        command.args(["--nodes", &plan.nodes.to_string(), "--hsm", plan.hsm.as_str()]);
         command.args(["--base-port", &ports.base.to_string()]);
         command.args(["--audit-segment-leaves", &plan.segment_leaves.to_string()]);
         // Pass `--minting` only for the non-default mode, so that all other tests exercise the
@@ -110,7 +112,7 @@ impl DevCluster {
             token: String::new(),
             operator_key: PathBuf::new(),
             nodes: Vec::new(),
-            wire,
+            proxy: wire,
             ports: None,
             binary,
             dev,
@@ -126,7 +128,7 @@ impl DevCluster {
     /// Waits for `cluster.json`, which `strongroom dev` writes once the cluster is up, and loads
     /// it.
     async fn read_description(&mut self, path: &Path) {
-        let give_up = Instant::now() + START_MAX;
+        let give_up = Instant::now() + START_TIMEOUT;
         let text = loop {
             if let Ok(text) = fs::read_to_string(path) {
                 break text;
@@ -134,14 +136,14 @@ impl DevCluster {
             if let Some(status) = self.dev.try_wait().expect("a child can be asked") {
                 panic!("`strongroom dev` ended with {status}");
             }
-            assert!(Instant::now() < give_up, "no {} within {START_MAX:?}", path.display());
-            sleep(POLL).await;
+            assert!(Instant::now() < give_up, "no {} within {START_TIMEOUT:?}", path.display());
+            sleep(POLL_INTERVAL).await;
         };
-        let Description { ca, token, operator_key, nodes } =
+        let ClusterDescription { ca, token, operator_key, nodes } =
             serde_json::from_str(&text).expect("cluster.json must have the documented format");
         (self.ca, self.token, self.operator_key) = (ca, token, operator_key);
         for (number, described) in nodes.into_iter().enumerate() {
-            if let Some(wire) = &self.wire {
+            if let Some(wire) = &self.proxy {
                 wire.set_process(number, described.pid);
             }
             self.nodes.push(Node::new(described));
@@ -193,7 +195,7 @@ impl DevCluster {
 
     pub async fn leader_among(&self, nodes: &[usize]) -> usize {
         let client = self.client_with(Duration::from_millis(500));
-        let give_up = Instant::now() + SERVE_MAX;
+        let give_up = Instant::now() + SERVE_TIMEOUT;
         loop {
             for node in nodes {
                 let health = client.pinned(*node).with_deadline(Duration::from_millis(500));
@@ -201,14 +203,14 @@ impl DevCluster {
                     return *node;
                 }
             }
-            assert!(Instant::now() < give_up, "no leader among {nodes:?} within {SERVE_MAX:?}");
-            sleep(POLL).await;
+            assert!(Instant::now() < give_up, "no leader among {nodes:?} within {SERVE_TIMEOUT:?}");
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     pub async fn await_serving(&self, node: usize) {
         let client = self.direct(node).with_deadline(Duration::from_secs(1));
-        let give_up = Instant::now() + SERVE_MAX;
+        let give_up = Instant::now() + SERVE_TIMEOUT;
         loop {
             let seen = client.health().await;
             if let Ok(Health { phase: Phase::Serving, leader: Some(_), .. }) = seen {
@@ -216,19 +218,19 @@ impl DevCluster {
             }
             let name = &self.nodes[node].name;
             assert!(Instant::now() < give_up, "{name} does not serve, but says {seen:?}");
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     /// Transfers leadership to this node and waits until it leads.
-    pub async fn lead(&self, node: usize) {
-        let give_up = Instant::now() + SERVE_MAX;
+    pub async fn make_leader(&self, node: usize) {
+        let give_up = Instant::now() + SERVE_TIMEOUT;
         while self.leader().await != node {
             let to = Some(self.nodes[node].id);
             if let Err(error) = self.client().transfer_leader(to).await {
                 let name = &self.nodes[node].name;
                 assert!(Instant::now() < give_up, "{name} does not lead: {error}");
-                sleep(POLL).await;
+                sleep(POLL_INTERVAL).await;
             }
         }
     }
@@ -240,7 +242,7 @@ impl DevCluster {
     /// Waits until every running node has applied all that is committed now.
     pub async fn await_caught_up(&self) {
         let target = self.status().await.commit_index;
-        let give_up = Instant::now() + SERVE_MAX;
+        let give_up = Instant::now() + SERVE_TIMEOUT;
         loop {
             let status = self.status().await;
             let behind: Vec<_> = status
@@ -252,8 +254,8 @@ impl DevCluster {
             if behind.is_empty() {
                 return;
             }
-            assert!(Instant::now() < give_up, "behind {target} for {SERVE_MAX:?}: {behind:?}");
-            sleep(POLL).await;
+            assert!(Instant::now() < give_up, "behind {target} for {SERVE_TIMEOUT:?}: {behind:?}");
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -306,7 +308,7 @@ impl DevCluster {
 
     /// Starts a stopped node with `strongroom server --config`, without waiting for it to serve.
     pub async fn start_again(&mut self, node: usize) {
-        self.await_end(node).await;
+        self.await_exit(node).await;
         let log = self.log_since_restart(node);
         let mut command = Command::new(&self.binary);
         if let Some((soft, hard)) = self.nodes[node].open_files {
@@ -320,28 +322,28 @@ impl DevCluster {
         let target = &mut self.nodes[node];
         (target.process_id, target.alive) = (child.id(), true);
         target.child = Some(child);
-        if let Some(wire) = &self.wire {
+        if let Some(wire) = &self.proxy {
             wire.set_process(node, self.nodes[node].process_id);
         }
     }
 
     /// Waits until the process of a killed node has ended.
-    pub async fn await_end(&mut self, node: usize) {
-        self.nodes[node].await_end().await;
+    pub async fn await_exit(&mut self, node: usize) {
+        self.nodes[node].await_exit().await;
     }
 
     /// Whether the node's process exists, even if paused.
-    pub fn runs(&mut self, node: usize) -> bool {
-        self.nodes[node].runs()
+    pub fn is_running(&mut self, node: usize) -> bool {
+        self.nodes[node].is_running()
     }
 
     /// Waits until a node has ended by itself, and returns its log since the last restart.
-    pub async fn await_own_end(&mut self, node: usize, limit: Duration) -> String {
+    pub async fn await_self_exit(&mut self, node: usize, limit: Duration) -> String {
         let give_up = Instant::now() + limit;
-        while self.runs(node) {
+        while self.is_running(node) {
             let name = &self.nodes[node].name;
             assert!(Instant::now() < give_up, "{name} is still running after {limit:?}");
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
         self.nodes[node].alive = false;
         fs::read_to_string(self.log_since_restart(node)).unwrap_or_default()
@@ -370,7 +372,7 @@ impl DevCluster {
             if let Some(child) = &mut node.child {
                 let _ = child.kill();
                 let _ = child.wait();
-            } else if node.alive && node.is_that_process() {
+            } else if node.alive && node.owns_process_id() {
                 // Process ids are reused, hence the check above that this one still belongs to the
                 // node.
                 node.signal(Signal::KILL);
@@ -391,7 +393,7 @@ impl DevCluster {
             if matches!(self.dev.try_wait(), Ok(Some(_)) | Err(_)) {
                 break;
             }
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         let _ = self.dev.kill();
         let _ = self.dev.wait();
@@ -406,9 +408,9 @@ impl Drop for DevCluster {
         {
             let folder = folder.keep();
             println!("kept: {}", folder.display());
-            show_end(&folder.join("dev.log"));
+            print_log_tail(&folder.join("dev.log"));
             for node in &self.nodes {
-                show_end(&folder.join("data").join(&node.name).join("server.log"));
+                print_log_tail(&folder.join("data").join(&node.name).join("server.log"));
             }
         }
     }

@@ -31,7 +31,7 @@ fn prefix() -> String {
 }
 
 /// Unmounts and deletes the disk images left behind by dead test processes.
-fn sweep() {
+fn remove_leftovers() {
     let dead = |path: &str| {
         let rest = &path[path.find(PREFIX)? + PREFIX.len()..];
         let process: u32 = rest.split('-').next()?.parse().ok()?;
@@ -53,9 +53,9 @@ fn sweep() {
 
 impl Ext4 {
     /// Mounts a new file system at `dir` and moves the directory's contents onto it.
-    pub fn under(dir: &Path, mebibytes: u64) -> Self {
+    pub fn mount_at(dir: &Path, mebibytes: u64) -> Self {
         assert!(rustix::process::geteuid().is_root(), "this test needs root, for loop devices");
-        sweep();
+        remove_leftovers();
         let folder = TempDir::with_prefix(prefix()).expect("a temporary folder");
         let (here, aside) = (dir.to_path_buf(), folder.path().join("aside"));
         run(Command::new("cp").arg("-a").arg(dir).arg(&aside)).expect("it can be copied");
@@ -95,7 +95,7 @@ impl Ext4 {
         let program = tools::build(source, "power_off", &[], folder.path());
         let mut witnesses = Vec::new();
         for disk in disks {
-            let path = disk.witness();
+            let path = disk.canary_path();
             let mut file = fs::File::create(&path).expect("a witness");
             file.write_all(b"never synced").expect("a witness");
             witnesses.push(path);
@@ -112,13 +112,13 @@ impl Ext4 {
     pub fn power_on(&mut self) {
         self.unmount().and_then(|()| self.mount()).unwrap_or_else(|why| panic!("{why}"));
         // Check that the simulated power loss really discarded unsynced data.
-        let kept = fs::read(self.witness()).is_ok_and(|bytes| !bytes.is_empty());
+        let kept = fs::read(self.canary_path()).is_ok_and(|bytes| !bytes.is_empty());
         assert!(!kept, "unsynced data survived the power loss");
-        let _ = fs::remove_file(self.witness());
+        let _ = fs::remove_file(self.canary_path());
     }
 
     /// Fills the file system until only `mebibytes` are free. `None` releases the space again.
-    pub fn leave(&self, mebibytes: Option<u64>) {
+    pub fn limit_free_space(&self, mebibytes: Option<u64>) {
         let ballast = self.mounted_at.join("ballast.log");
         let _ = fs::remove_file(&ballast);
         let Some(leave) = mebibytes else { return };
@@ -133,7 +133,7 @@ impl Ext4 {
         }
     }
 
-    fn witness(&self) -> PathBuf {
+    fn canary_path(&self) -> PathBuf {
         self.mounted_at.join("witness.log")
     }
 

@@ -53,7 +53,7 @@ pub enum Action {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    Ok(Answer),
+    Ok(ObservedResponse),
     /// The request failed with this API error code and had no effect.
     Refused(String),
     /// The operation may have taken effect, or may still do so.
@@ -63,7 +63,7 @@ pub enum Outcome {
 /// The content of a successful response.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Answer {
+pub enum ObservedResponse {
     /// The key's state, as returned by a describe or by a change to the key.
     Key { phase: Phase, primary: u32 },
     /// A key version was enabled or disabled. The response does not include the key's state.
@@ -103,7 +103,7 @@ impl Action {
     }
 
     /// Whether this is a cryptographic operation, which disabling the key must prevent.
-    pub fn is_use(self) -> bool {
+    pub fn is_crypto_operation(self) -> bool {
         matches!(self, Self::Encrypt | Self::Decrypt(_))
     }
 }
@@ -176,9 +176,9 @@ mod tests {
     #[test]
     fn a_saved_history_is_read_back_as_it_was() {
         let outcomes = [
-            Outcome::Ok(Answer::Key { phase: Phase::Enabled, primary: 1 }),
-            Outcome::Ok(Answer::Used { version: 3 }),
-            Outcome::Ok(Answer::Wrong("other bytes".into())),
+            Outcome::Ok(ObservedResponse::Key { phase: Phase::Enabled, primary: 1 }),
+            Outcome::Ok(ObservedResponse::Used { version: 3 }),
+            Outcome::Ok(ObservedResponse::Wrong("other bytes".into())),
             Outcome::Refused("wrong_state".into()),
             Outcome::Unknown,
         ];

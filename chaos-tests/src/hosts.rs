@@ -64,7 +64,7 @@ impl Hosts {
 
     async fn connect(&self, number: u8, name: &str, addresses: &str) {
         let (network, address) = (format!("host{number}"), Ipv4Addr::new(10, 244, 1, number));
-        self.machine.plug(&network, number.into(), address).await;
+        self.machine.attach_network(&network, number.into(), address).await;
         let root = self.root(name);
         let script = format!(
             "mkdir -p {root}\ncd {root}\nmkdir -p usr dev proc tmp run root var/lib var/log\n\
@@ -108,7 +108,7 @@ impl Hosts {
     }
 
     /// Runs a shell script as root on the named host.
-    pub async fn on(&self, name: &str, script: &str) -> Output {
+    pub async fn run_on(&self, name: &str, script: &str) -> Output {
         let enter = self.path().join(name).join("enter");
         let mut command = tokio::process::Command::new(enter);
         command.arg(script).stdin(Stdio::null()).kill_on_drop(true);
@@ -116,7 +116,7 @@ impl Hosts {
     }
 
     /// Runs a shell script on the simulated operator workstation, which has `ssh` and `scp`.
-    pub async fn at_the_desk(&self, script: &str) -> Output {
+    pub async fn run_on_workstation(&self, script: &str) -> Output {
         let path = std::env::var("PATH").unwrap_or_default();
         let path = format!("{}:{path}", self.path().join("bin").display());
         let names = quoted_path(&self.path().join("hosts"));
@@ -131,7 +131,7 @@ impl Hosts {
 
 impl Drop for Hosts {
     fn drop(&mut self) {
-        self.machine.end();
+        self.machine.shut_down();
         if std::thread::panicking()
             && let Some(folder) = self.folder.take()
         {

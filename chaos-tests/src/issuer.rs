@@ -9,6 +9,6 @@ mod signer;
 mod template;
 
 pub use self::authority::{Authority, ClientCertificate, Name};
-pub use self::provider::{Asked, Fault, Provider};
+pub use self::provider::{Provider, ProviderFault, ReceivedRequest};
 pub use self::signer::{Signer, encoded};
 pub use self::template::{AUDIENCE, blank, now, sha256};

@@ -16,12 +16,12 @@ use crate::dev_cluster::{
     DevCluster, Hsm, Node, NodeDescription, Signal, SoftHsm, binary, reserve_address, spawn,
 };
 
-const COMMAND_MAX: Duration = Duration::from_mins(1);
-const POLL: Duration = Duration::from_millis(50);
+const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The files of a node, before its first start.
 #[derive(Clone, Debug)]
-pub struct Home {
+pub struct NodeFiles {
     pub name: String,
     pub folder: PathBuf,
     pub config: PathBuf,
@@ -33,14 +33,14 @@ pub struct Home {
 
 /// A server process started by a test, usually still waiting to join or bootstrap a cluster.
 #[derive(Debug)]
-pub struct Newcomer {
-    pub home: Home,
+pub struct JoiningNode {
+    pub files: NodeFiles,
     child: Option<Child>,
 }
 
-impl Home {
+impl NodeFiles {
     /// Creates a valid node configuration with its own HSM slot and PIN.
-    pub fn make(folder: &Path, name: &str, hsm: Hsm) -> Self {
+    pub fn create(folder: &Path, name: &str, hsm: Hsm) -> Self {
         Self::with_slot(folder, name, |pin| match hsm {
             Hsm::Embedded => {
                 (format!("kind = 'embedded'\npath = '{}'\n", folder.join("token").display()), None)
@@ -87,30 +87,30 @@ impl Home {
     }
 
     /// Starts the server.
-    pub fn start(self) -> Newcomer {
+    pub fn start(self) -> JoiningNode {
         let mut command = std::process::Command::new(binary());
         command.arg("server").arg("--config").arg(&self.config);
         let child = spawn(&mut command, &self.folder.join("server.log"));
-        Newcomer { home: self, child: Some(child) }
+        JoiningNode { files: self, child: Some(child) }
     }
 
     /// Starts the server and waits until it reports the `uninitialised` phase.
-    pub async fn serve(self) -> Newcomer {
+    pub async fn serve(self) -> JoiningNode {
         let newcomer = self.start();
-        let give_up = Instant::now() + COMMAND_MAX;
+        let give_up = Instant::now() + COMMAND_TIMEOUT;
         while newcomer.phase().await != "uninitialised" {
-            assert!(Instant::now() < give_up, "{} does not answer", newcomer.home.name);
-            sleep(POLL).await;
+            assert!(Instant::now() < give_up, "{} does not answer", newcomer.files.name);
+            sleep(POLL_INTERVAL).await;
         }
         newcomer
     }
 }
 
-impl Newcomer {
+impl JoiningNode {
     /// Returns the phase that `strongroom health` prints, or an empty string if the server does not
     /// respond.
     pub async fn phase(&self) -> String {
-        let output = health(&self.home.config).await;
+        let output = health(&self.files.config).await;
         String::from_utf8_lossy(&output.stdout).trim().to_owned()
     }
 
@@ -130,13 +130,13 @@ impl Newcomer {
         peers: impl IntoIterator<Item = &'a str>,
         token: &str,
     ) -> Command {
-        join_command(&self.home.config, peers, token)
+        join_command(&self.files.config, peers, token)
     }
 
     /// Hands the joined node over to `cluster`, which can then kill and restart it like its other
     /// nodes.
-    pub fn becomes(mut self, cluster: &mut DevCluster, id: NodeId) {
-        let Home { name, config, data_dir, hsm, listens, .. } = self.home.clone();
+    pub fn add_to_cluster(mut self, cluster: &mut DevCluster, id: NodeId) {
+        let NodeFiles { name, config, data_dir, hsm, listens, .. } = self.files.clone();
         let [address, peer_address, admin_address] = listens.map(|listen| listen.to_string());
         let child = self.child.take().expect("it runs");
         let pid = child.id();
@@ -151,11 +151,11 @@ impl Newcomer {
             data_dir,
             hsm,
         };
-        cluster.nodes.push(Node::run_by_story(described, child));
+        cluster.nodes.push(Node::from_child(described, child));
     }
 }
 
-impl Drop for Newcomer {
+impl Drop for JoiningNode {
     fn drop(&mut self) {
         if let Some(child) = &mut self.child {
             let _ = child.kill();
@@ -166,18 +166,18 @@ impl Drop for Newcomer {
 
 impl DevCluster {
     /// Starts an unjoined node with the same kind of HSM as the cluster's nodes.
-    pub async fn newcomer(&self, name: &str) -> Newcomer {
+    pub async fn start_joining_node(&self, name: &str) -> JoiningNode {
         let hsm = if self.nodes[0].hsm.is_some() { Hsm::SoftHsm } else { Hsm::Embedded };
-        Home::make(&self.folder().join("data").join(name), name, hsm).serve().await
+        NodeFiles::create(&self.folder().join("data").join(name), name, hsm).serve().await
     }
 
     /// Runs a `strongroom` command against the cluster, using the bootstrap token.
-    pub async fn operator(&self, arguments: &[&str]) -> Output {
-        run(&mut self.operator_command(arguments)).await
+    pub async fn run_cli(&self, arguments: &[&str]) -> Output {
+        run(&mut self.cli_command(arguments)).await
     }
 
     /// Builds, without running it, a `strongroom` command that uses the cluster's bootstrap token.
-    pub fn operator_command(&self, arguments: &[&str]) -> Command {
+    pub fn cli_command(&self, arguments: &[&str]) -> Command {
         let addresses: Vec<_> = self.nodes.iter().map(|node| node.address.clone()).collect();
         let mut command = Command::new(binary());
         command.args(arguments).env("STRONGROOM_ADDR", addresses.join(","));
@@ -207,7 +207,7 @@ pub fn join_command<'a>(
 
 /// Runs a command to completion. Panics if it takes more than a minute.
 pub async fn run(command: &mut Command) -> Output {
-    run_within(COMMAND_MAX, command).await
+    run_within(COMMAND_TIMEOUT, command).await
 }
 
 /// Runs a command with a custom timeout, for work that grows with the cluster's data.
@@ -219,7 +219,7 @@ pub async fn run_within(limit: Duration, command: &mut Command) -> Output {
 }
 
 /// Returns a command's stdout followed by its stderr.
-pub fn said(output: &Output) -> String {
+pub fn output_text(output: &Output) -> String {
     [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text)).concat()
 }
 
@@ -239,7 +239,7 @@ fn initialise_token(softhsm2_conf: &Path, label: &str, pin: &str) {
         .env("SOFTHSM2_CONF", softhsm2_conf)
         .output()
         .expect("softhsm2-util is there");
-    assert!(made.status.success(), "{}", said(&made));
+    assert!(made.status.success(), "{}", output_text(&made));
 }
 
 fn make_token(folder: &Path, label: &str, pin: &str) -> SoftHsm {

@@ -36,9 +36,9 @@ mod template;
 mod volumes;
 mod world;
 
-use self::discovery::Published;
+use self::discovery::ClusterIpService;
 use self::helm::{Chart, Part, SetStatus};
-use self::pod::{End, Pod};
+use self::pod::{Pod, Termination};
 use self::set::Set;
 pub use self::set::Version;
 pub use self::world::NAMESPACE;
@@ -71,7 +71,7 @@ impl Kubernetes {
             async move {
                 loop {
                     lock(&set).sync(&world, &version);
-                    kubectl::answer(&world, &set);
+                    kubectl::handle_requests(&world, &set);
                     tokio::time::sleep(TICK).await;
                 }
             }
@@ -81,7 +81,7 @@ impl Kubernetes {
 
     /// Runs `helm upgrade --install` without `--wait`. Fails when the chart rejects the values.
     pub async fn helm(&self, chart: &Chart, values: &Value) -> Result<(), ProgramError> {
-        let rendered = helm::render(chart, values, &self.there(), Part::Objects).await?;
+        let rendered = helm::render(chart, values, &self.existing_objects(), Part::Objects).await?;
         let rendered = serde_json::from_str(&rendered).expect("the renderer prints JSON");
         // The operator's `strongroom` command is the binary of the most recently applied chart.
         let own = self.world.folder.join("bin/strongroom");
@@ -93,7 +93,7 @@ impl Kubernetes {
             let mut objects = lock(&self.world.objects);
             set.program.clone_from(&chart.program);
             objects.apply(rendered);
-            self.world.note("helm", "applied");
+            self.world.log_event("helm", "applied");
             objects.services.clone()
         };
         for (name, service) in services {
@@ -110,7 +110,7 @@ impl Kubernetes {
                 continue;
             };
             let ports: Vec<_> = service.ports.iter().map(|port| port.port).collect();
-            let published = Published::new(&self.world, known, &ports).await;
+            let published = ClusterIpService::new(&self.world, known, &ports).await;
             lock(&self.set).discovery.services.insert(name, published);
         }
         Ok(())
@@ -118,12 +118,12 @@ impl Kubernetes {
 
     /// What Helm prints after an install or an upgrade.
     pub async fn notes(&self, chart: &Chart, values: &Value) -> String {
-        let notes = helm::render(chart, values, &self.there(), Part::Notes).await;
+        let notes = helm::render(chart, values, &self.existing_objects(), Part::Notes).await;
         notes.unwrap_or_else(|why| panic!("{why}"))
     }
 
     /// Returns the existing objects, which Helm templates can read with `lookup`.
-    fn there(&self) -> Vec<Value> {
+    fn existing_objects(&self) -> Vec<Value> {
         let ready = lock(&self.set).pods.iter().filter(|pod| pod.state().ready).count();
         let mut there: Vec<_> = lock(&self.world.objects).all().cloned().collect();
         for set in there.iter_mut().filter(|object| object["kind"] == "StatefulSet") {
@@ -138,7 +138,7 @@ impl Kubernetes {
         {
             let mut set = lock(&self.set);
             lock(&self.world.objects).uninstall();
-            set.pods.iter().for_each(|pod| pod.delete(End::Graceful));
+            set.pods.iter().for_each(|pod| pod.delete(Termination::Graceful));
             set.revisions.clear();
         }
         self.until("no pod is left", Duration::from_mins(2), |set| set.pods.is_empty()).await;
@@ -165,7 +165,7 @@ impl Kubernetes {
     }
 
     /// The address of a Service for callers outside, as `localhost:PORT`.
-    pub fn outside(&self, service: &str, port: u16) -> String {
+    pub fn external_address(&self, service: &str, port: u16) -> String {
         let set = lock(&self.set);
         let published =
             set.discovery.services.get(service).unwrap_or_else(|| panic!("no Service {service}"));
@@ -185,26 +185,26 @@ impl Kubernetes {
     }
 
     /// Simulates `kubectl scale --replicas=0` and waits until all pods are gone.
-    pub async fn scale_to_nothing(&self) {
+    pub async fn scale_to_zero(&self) {
         lock(&self.world.objects).scale(0);
         self.until("no pod is left", Duration::from_mins(2), |set| set.pods.is_empty()).await;
     }
 
     /// Runs a shell script in the operator's working directory, with the `kubectl` stub on `PATH`
     /// and in a private network namespace.
-    pub async fn type_in(&self, script: &str) -> Output {
+    pub async fn run_script(&self, script: &str) -> Output {
         let path = std::env::var("PATH").unwrap_or_default();
         let path = format!("{}:{path}", self.world.folder.join("bin").display());
         let mut command = tokio::process::Command::new("nsenter");
         command.arg(self.world.machine.network_option()).args(["--", "bash", "-euo", "pipefail"]);
         // Kill background jobs on exit, or they would keep the output pipe open.
         let script = format!("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}");
-        command.args(["-c", &script]).env("PATH", path).current_dir(self.operator());
+        command.args(["-c", &script]).env("PATH", path).current_dir(self.operator_dir());
         command.stdin(Stdio::null()).kill_on_drop(true).output().await.expect("there is a shell")
     }
 
     /// The operator's working directory.
-    pub fn operator(&self) -> PathBuf {
+    pub fn operator_dir(&self) -> PathBuf {
         self.world.folder.join("operator")
     }
 
@@ -216,12 +216,12 @@ impl Kubernetes {
     /// Ordinals of the pods that are ready and not terminating.
     pub fn ready(&self) -> Vec<usize> {
         let set = lock(&self.set);
-        let seen = set.pods.iter().map(|pod| pod.seen());
+        let seen = set.pods.iter().map(|pod| pod.observe());
         seen.filter(|pod| pod.ready && !pod.terminating).map(|pod| pod.ordinal).collect()
     }
 
     /// Whether a Service routes new connections to this pod.
-    pub fn is_called(&self, ordinal: usize) -> bool {
+    pub fn receives_traffic(&self, ordinal: usize) -> bool {
         let address = self.pod(ordinal).address.into();
         let set = lock(&self.set);
         set.discovery
@@ -233,35 +233,37 @@ impl Kubernetes {
 
     /// Deletes a pod gracefully, like `kubectl delete pod`.
     pub fn delete(&self, ordinal: usize) {
-        self.pod(ordinal).delete(End::Graceful);
+        self.pod(ordinal).delete(Termination::Graceful);
     }
 
     /// Simulates the loss of a pod's host: the process dies without SIGTERM, and the pod is
     /// recreated with the same volume.
-    pub fn lose(&self, ordinal: usize) {
-        self.world.note("test", &format!("the machine of pod {ordinal} is lost"));
-        self.pod(ordinal).delete(End::Now);
+    pub fn lose_host(&self, ordinal: usize) {
+        self.world.log_event("test", &format!("the machine of pod {ordinal} is lost"));
+        self.pod(ordinal).delete(Termination::Now);
     }
 
     /// Simulates the loss of a pod's host together with its persistent volume.
-    pub fn lose_with_volume(&self, ordinal: usize) {
+    pub fn lose_host_and_volume(&self, ordinal: usize) {
         let pod = self.pod(ordinal);
         lock(&self.set).lost_claims.extend(pod.claims.values().cloned());
-        self.lose(ordinal);
+        self.lose_host(ordinal);
     }
 
     /// Sends SIGKILL to the container's process 1, as the kernel does when memory runs out. The
     /// kubelet restarts it.
     pub fn kill(&self, ordinal: usize) {
-        self.world.note("test", &format!("the container of pod {ordinal} is killed"));
+        self.world.log_event("test", &format!("the container of pod {ordinal} is killed"));
         self.pod(ordinal).signal(Signal::KILL);
     }
 
     /// Disconnects a pod from all other pods, or reconnects it.
-    pub async fn cut(&self, ordinal: usize, cut: bool) {
-        self.world
-            .note("test", &format!("pod {ordinal} is {}", if cut { "cut off" } else { "back" }));
-        self.pod(ordinal).cut(&self.world, cut).await;
+    pub async fn set_partitioned(&self, ordinal: usize, cut: bool) {
+        self.world.log_event(
+            "test",
+            &format!("pod {ordinal} is {}", if cut { "cut off" } else { "back" }),
+        );
+        self.pod(ordinal).set_partitioned(&self.world, cut).await;
     }
 
     /// How many times a container of this pod was started.
@@ -284,22 +286,22 @@ impl Kubernetes {
 impl Drop for Kubernetes {
     fn drop(&mut self) {
         self.controller.abort();
-        lock(&self.set).lives.iter().for_each(AbortHandle::abort);
-        self.world.machine.end();
+        lock(&self.set).pod_tasks.iter().for_each(AbortHandle::abort);
+        self.world.machine.shut_down();
         if std::thread::panicking()
             && let Some(folder) = self.folder.take()
         {
             let folder = folder.keep();
             println!("kept: {}", folder.display());
-            show_end(&folder.join("logs/events"), 60);
+            print_log_tail(&folder.join("logs/events"), 60);
             for pod in self.pods() {
-                show_end(&folder.join("logs").join(pod), 20);
+                print_log_tail(&folder.join("logs").join(pod), 20);
             }
         }
     }
 }
 
-fn show_end(log: &Path, lines: usize) {
+fn print_log_tail(log: &Path, lines: usize) {
     let text = fs::read_to_string(log).unwrap_or_default();
     let all: Vec<_> = text.lines().collect();
     println!("the end of {}:", log.display());

@@ -22,8 +22,8 @@ use tokio::sync::oneshot;
 use crate::program::{ProgramError, succeeded};
 
 /// The subnet of the simulated pods.
-pub(crate) const PODS: &str = "10.244.0.0/16";
-pub(crate) const HERE: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
+pub(crate) const POD_SUBNET: &str = "10.244.0.0/16";
+pub(crate) const HOST_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
 /// The first two octets of the cluster IPs of simulated Kubernetes Services.
 pub(crate) const SERVICES: [u8; 2] = [10, 96];
 
@@ -44,7 +44,7 @@ impl Machine {
         let failed = || ProgramError::io("unshare");
         let script = format!(
             "set -e\nmount -t tmpfs none /run\nip link set lo up\n\
-             ip link add name pods type bridge\nip addr add {HERE}/16 dev pods\nip link set pods up\n\
+             ip link add name pods type bridge\nip addr add {HOST_ADDRESS}/16 dev pods\nip link set pods up\n\
              echo 1 >/proc/sys/net/ipv4/ip_forward\n\
              echo started\nexec cat"
         );
@@ -66,7 +66,7 @@ impl Machine {
         let namespace = File::open(format!("/proc/{}/ns/net", first.id()));
         let namespace = namespace.map_err(failed())?;
         let (stop, stopped) = oneshot::channel();
-        let (tell, told) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         #[expect(clippy::disallowed_methods, reason = "it ends with the machine")]
         let thread = std::thread::spawn(move || {
             // A socket belongs to the network namespace of the thread that creates it. Only this
@@ -74,10 +74,10 @@ impl Machine {
             let moved =
                 move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network));
             let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-            let _ = tell.send(moved.map(|()| runtime.handle().clone()));
+            let _ = sender.send(moved.map(|()| runtime.handle().clone()));
             let _ = runtime.block_on(stopped);
         });
-        let moved = told.recv().expect("the thread answers");
+        let moved = receiver.recv().expect("the thread answers");
         let network = moved.map_err(|error| failed()(error.into()))?;
         let (id, first) = (first.id(), Mutex::new(first));
         Ok(Self { id, first, network, stop: Some(stop), thread: Some(thread) })
@@ -124,7 +124,7 @@ impl Machine {
 
     /// Creates a network namespace with this address and attaches it to the machine's bridge.
     /// `number` names the veth device and must be unique.
-    pub(crate) async fn plug(&self, network: &str, number: usize, address: Ipv4Addr) {
+    pub(crate) async fn attach_network(&self, network: &str, number: usize, address: Ipv4Addr) {
         let script = format!(
             "ip netns add {network}\n\
              ip link add name veth{number} type veth peer name eth0 netns {network}\n\
@@ -132,15 +132,15 @@ impl Machine {
              ip -n {network} link set lo up\n\
              ip -n {network} addr add {address}/32 dev eth0\n\
              ip -n {network} link set eth0 up\n\
-             ip -n {network} route add {HERE}/32 dev eth0\n\
-             ip -n {network} route add {PODS} dev eth0\n\
-             ip -n {network} route add default via {HERE}"
+             ip -n {network} route add {HOST_ADDRESS}/32 dev eth0\n\
+             ip -n {network} route add {POD_SUBNET} dev eth0\n\
+             ip -n {network} route add default via {HOST_ADDRESS}"
         );
         self.run(&script).await.unwrap_or_else(|why| panic!("{why}"));
     }
 
     /// Kills every process on the simulated machine.
-    pub(crate) fn end(&self) {
+    pub(crate) fn shut_down(&self) {
         let mut first = self.first.lock().unwrap_or_else(PoisonError::into_inner);
         // Closing stdin makes the namespace's PID 1 exit, and the kernel then kills the other
         // processes.
@@ -157,7 +157,7 @@ impl Drop for Machine {
         if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
-        self.end();
+        self.shut_down();
     }
 }
 

@@ -17,7 +17,7 @@ const WINDOW: usize = 4 << 20;
 #[derive(Clone, Debug)]
 pub struct Hit {
     /// The index of the pattern that matched.
-    pub wanted: usize,
+    pub pattern: usize,
     pub address: u64,
     /// Whether the memory is locked against swapping and excluded from core dumps.
     pub guarded: bool,
@@ -54,7 +54,7 @@ pub fn search(process_id: u32, wanted: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
                 for (number, finder) in finders.iter().enumerate() {
                     let found = finder.find_iter(window).take_while(|place| *place < WINDOW);
                     hits.extend(found.map(|place| Hit {
-                        wanted: number,
+                        pattern: number,
                         address: start + place as u64,
                         guarded: mapping.guarded,
                         mapping: mapping.name.clone(),
@@ -98,12 +98,12 @@ fn mapping(line: &str) -> Option<Mapping> {
 /// Suspends a process as it exits, after all its code has run but while its memory can still be
 /// read.
 #[derive(Debug)]
-pub struct AtItsEnd {
+pub struct ExitTrap {
     tool: Child,
     input: ChildStdin,
 }
 
-impl AtItsEnd {
+impl ExitTrap {
     /// Attaches to the process, so that it is suspended when it exits.
     pub fn watch(process_id: u32, folder: &Path) -> Self {
         let tool = tools::build(include_str!("tools/at_its_end.c"), "at_its_end", &[], folder);
@@ -112,13 +112,13 @@ impl AtItsEnd {
         let mut tool = command.spawn().expect("the tool runs");
         let input = tool.stdin.take().expect("it is piped");
         let mut watching = Self { tool, input };
-        watching.hear("watching");
+        watching.expect_line("watching");
         watching
     }
 
     /// Blocks until the watched process is suspended at its exit.
     pub fn wait(&mut self) {
-        self.hear("ended");
+        self.expect_line("ended");
     }
 
     /// Lets the suspended process finish exiting.
@@ -127,7 +127,7 @@ impl AtItsEnd {
         self.tool.wait().expect("the tool ends");
     }
 
-    fn hear(&mut self, word: &str) {
+    fn expect_line(&mut self, word: &str) {
         let output = self.tool.stdout.as_mut().expect("it is piped");
         let mut line = String::new();
         BufReader::with_capacity(1, output).read_line(&mut line).expect("the tool speaks");
@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_there_is_found_and_nothing_else() {
+    fn search_finds_only_exact_matches() {
         let planted: Vec<u8> = (0..64).map(|byte: u8| byte.wrapping_mul(37) ^ 0x5a).collect();
         // Spread the pattern over several scan windows, with one copy across a window boundary.
         let mut field = vec![0_u8; 3 * WINDOW];
@@ -152,7 +152,7 @@ mod tests {
         let hits = search(std::process::id(), &[absent, planted, nearly]).expect("it reads");
         let start = field.as_ptr().expose_provenance() as u64;
         let within = |hit: &&Hit| (start..start + field.len() as u64).contains(&hit.address);
-        assert_eq!(hits.iter().filter(within).filter(|hit| hit.wanted == 1).count(), 3);
+        assert_eq!(hits.iter().filter(within).filter(|hit| hit.pattern == 1).count(), 3);
         assert_eq!(hits.iter().filter(within).count(), 3);
         assert!(hits.iter().filter(within).all(|hit| !hit.guarded));
     }

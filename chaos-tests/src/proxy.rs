@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep_until};
 
 /// How the proxy treats the bytes in one direction of a connection.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub enum Lane {
+pub enum Delivery {
     #[default]
     Pass,
     Delay(Duration),
@@ -35,26 +35,28 @@ pub enum Lane {
 /// The faults applied to the connections that one node opens to another.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Link {
-    pub requests: Lane,
-    pub answers: Lane,
+    pub requests: Delivery,
+    pub responses: Delivery,
     /// Whether the proxy closes existing and new connections immediately.
     pub cut: bool,
 }
 
 impl Link {
-    pub const CUT: Self = Self { requests: Lane::Pass, answers: Lane::Pass, cut: true };
+    pub const CUT: Self = Self { requests: Delivery::Pass, responses: Delivery::Pass, cut: true };
     /// Withholds traffic in both directions without closing the connection.
-    pub const BLACK_HOLE: Self = Self { requests: Lane::Hold, answers: Lane::Hold, cut: false };
+    pub const BLACK_HOLE: Self =
+        Self { requests: Delivery::Hold, responses: Delivery::Hold, cut: false };
     /// Delivers requests but withholds their responses.
-    pub const NO_ANSWERS: Self = Self { requests: Lane::Pass, answers: Lane::Hold, cut: false };
+    pub const NO_RESPONSES: Self =
+        Self { requests: Delivery::Pass, responses: Delivery::Hold, cut: false };
 
     pub fn slow(requests: Duration) -> Self {
-        Self { requests: Lane::Delay(requests), ..Self::default() }
+        Self { requests: Delivery::Delay(requests), ..Self::default() }
     }
 
-    pub fn far(round_trip: Duration) -> Self {
-        let way = Lane::Delay(round_trip / 2);
-        Self { requests: way, answers: way, cut: false }
+    pub fn with_round_trip(round_trip: Duration) -> Self {
+        let way = Delivery::Delay(round_trip / 2);
+        Self { requests: way, responses: way, cut: false }
     }
 }
 
@@ -70,7 +72,7 @@ type Links = HashMap<(usize, usize), Link>;
 /// A fault-injecting proxy between the nodes, which are numbered in route order. Dropping it closes
 /// all connections.
 #[derive(Debug)]
-pub struct PeerWire {
+pub struct PeerProxy {
     links: watch::Sender<Links>,
     shared: Arc<Shared>,
     listeners: Vec<AbortHandle>,
@@ -81,19 +83,20 @@ pub struct PeerWire {
 struct Shared {
     process_ids: Mutex<HashMap<u32, usize>>,
     /// The recorded traffic, one buffer per connection and direction. `None` if recording is off.
-    tapes: Option<Mutex<Vec<Tape>>>,
+    recordings: Option<Mutex<Vec<Recording>>>,
 }
 
-type Tape = Arc<Mutex<Vec<u8>>>;
+type Recording = Arc<Mutex<Vec<u8>>>;
 
-impl PeerWire {
+impl PeerProxy {
     pub async fn start(routes: &[Route]) -> io::Result<Self> {
         Self::begin(routes, Shared::default()).await
     }
 
     /// Starts a proxy that records all traffic.
-    pub async fn start_taped(routes: &[Route]) -> io::Result<Self> {
-        Self::begin(routes, Shared { tapes: Some(Mutex::default()), ..Shared::default() }).await
+    pub async fn start_recording(routes: &[Route]) -> io::Result<Self> {
+        Self::begin(routes, Shared { recordings: Some(Mutex::default()), ..Shared::default() })
+            .await
     }
 
     async fn begin(routes: &[Route], shared: Shared) -> io::Result<Self> {
@@ -127,7 +130,7 @@ impl PeerWire {
 
     /// Atomically applies `link` in both directions between the nodes in `side` and all other
     /// nodes.
-    pub fn part(&self, side: &[usize], link: Link) {
+    pub fn partition(&self, side: &[usize], link: Link) {
         self.links.send_modify(|links| {
             for from in 0..self.nodes {
                 for to in 0..self.nodes {
@@ -144,14 +147,14 @@ impl PeerWire {
     }
 
     /// Returns the traffic recorded so far, one entry per connection and direction.
-    pub fn tapes(&self) -> Vec<Vec<u8>> {
+    pub fn recordings(&self) -> Vec<Vec<u8>> {
         let tapes =
-            self.shared.tapes.as_ref().expect("the proxy must be started with recording on");
+            self.shared.recordings.as_ref().expect("the proxy must be started with recording on");
         lock(tapes).iter().map(|tape| lock(tape).clone()).collect()
     }
 }
 
-impl Drop for PeerWire {
+impl Drop for PeerProxy {
     fn drop(&mut self) {
         for listener in &self.listeners {
             listener.abort();
@@ -175,16 +178,21 @@ async fn serve(
             Some(_) = connections.join_next() => continue,
         };
         let Ok((caller, address)) = accepted else { continue };
-        let from = Caller { address, called, shared: Arc::clone(&shared), node: OnceLock::new() };
+        let from = ConnectionSource {
+            address,
+            called,
+            shared: Arc::clone(&shared),
+            node: OnceLock::new(),
+        };
         let from = Arc::new(from);
-        let link = OneLink { links: links.clone(), from, to };
+        let link = LinkWatcher { links: links.clone(), from, to };
         connections.spawn(connect(caller, target, link));
     }
 }
 
 impl Shared {
     /// Returns the node whose process opened the connection from `address` to `called`.
-    fn who(&self, address: SocketAddr, called: SocketAddr) -> Option<usize> {
+    fn find_source_node(&self, address: SocketAddr, called: SocketAddr) -> Option<usize> {
         let process_ids = lock(&self.process_ids).clone();
         if process_ids.is_empty() {
             return None;
@@ -202,7 +210,7 @@ impl Shared {
 
 /// How many times to scan `/proc/net/tcp` for a socket. Reading the file is not atomic and can miss
 /// a line.
-const LOOKS: usize = 20;
+const LOOKUP_ATTEMPTS: usize = 20;
 
 /// Finds the socket inode of the connection from `address` to `called` in `/proc/net/tcp`. Fields 2
 /// and 3 are the local and remote `address:port` in hex, and field 10 is the inode. Both ends must
@@ -213,7 +221,7 @@ fn socket_inode(address: SocketAddr, called: SocketAddr) -> Option<String> {
         format!("{:08X}:{:04X}", u32::from_ne_bytes(end.ip().octets()), end.port())
     };
     let (near, far) = (end(address), end(called));
-    (0..LOOKS).find_map(|_| {
+    (0..LOOKUP_ATTEMPTS).find_map(|_| {
         fs::read_to_string("/proc/net/tcp").ok()?.lines().find_map(|line| {
             let mut fields = line.split_whitespace().skip(1);
             let there = fields.next()? == near && fields.next()? == far;
@@ -224,15 +232,15 @@ fn socket_inode(address: SocketAddr, called: SocketAddr) -> Option<String> {
 }
 
 impl Shared {
-    fn tape(&self) -> Option<Tape> {
-        let tape = Tape::default();
-        lock(self.tapes.as_ref()?).push(Arc::clone(&tape));
+    fn new_recording(&self) -> Option<Recording> {
+        let tape = Recording::default();
+        lock(self.recordings.as_ref()?).push(Arc::clone(&tape));
         Some(tape)
     }
 }
 
 /// The source of a proxied connection.
-struct Caller {
+struct ConnectionSource {
     address: SocketAddr,
     called: SocketAddr,
     shared: Arc<Shared>,
@@ -241,20 +249,20 @@ struct Caller {
     node: OnceLock<Option<usize>>,
 }
 
-impl Caller {
+impl ConnectionSource {
     fn node(&self) -> Option<usize> {
-        *self.node.get_or_init(|| self.shared.who(self.address, self.called))
+        *self.node.get_or_init(|| self.shared.find_source_node(self.address, self.called))
     }
 }
 
 #[derive(Clone)]
-struct OneLink {
+struct LinkWatcher {
     links: watch::Receiver<Links>,
-    from: Arc<Caller>,
+    from: Arc<ConnectionSource>,
     to: usize,
 }
 
-impl OneLink {
+impl LinkWatcher {
     fn now(&self) -> Link {
         if self.links.borrow().is_empty() {
             return Link::default();
@@ -273,7 +281,7 @@ impl OneLink {
     }
 }
 
-async fn connect(caller: TcpStream, target: SocketAddr, mut link: OneLink) {
+async fn connect(caller: TcpStream, target: SocketAddr, mut link: LinkWatcher) {
     if link.now().cut {
         return;
     }
@@ -285,7 +293,7 @@ async fn connect(caller: TcpStream, target: SocketAddr, mut link: OneLink) {
     let (caller_reads, caller_writes) = caller.into_split();
     let (callee_reads, callee_writes) = callee.into_split();
     let requests = pump(caller_reads, callee_writes, link.clone(), |link| link.requests);
-    let answers = pump(callee_reads, caller_writes, link.clone(), |link| link.answers);
+    let answers = pump(callee_reads, caller_writes, link.clone(), |link| link.responses);
     tokio::select! {
         ((), ()) = async { tokio::join!(requests, answers) } => {}
         () = link.until(|link| link.cut) => {}
@@ -296,11 +304,11 @@ async fn connect(caller: TcpStream, target: SocketAddr, mut link: OneLink) {
 async fn pump(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
-    mut link: OneLink,
-    lane: fn(Link) -> Lane,
+    mut link: LinkWatcher,
+    delivery: fn(Link) -> Delivery,
 ) {
     let (queue, mut due) = mpsc::channel::<(Instant, Vec<u8>)>(1024);
-    let tape = link.from.shared.tape();
+    let tape = link.from.shared.new_recording();
     let reading = link.clone();
     let read = async move {
         let mut buffer = vec![0; 64 * 1024];
@@ -308,9 +316,9 @@ async fn pump(
             if let Some(tape) = &tape {
                 lock(tape).extend_from_slice(&buffer[..len]);
             }
-            let delay = match lane(reading.now()) {
-                Lane::Delay(delay) => delay,
-                Lane::Pass | Lane::Hold => Duration::ZERO,
+            let delay = match delivery(reading.now()) {
+                Delivery::Delay(delay) => delay,
+                Delivery::Pass | Delivery::Hold => Duration::ZERO,
             };
             if queue.send((Instant::now() + delay, buffer[..len].to_vec())).await.is_err() {
                 return;
@@ -320,7 +328,7 @@ async fn pump(
     let write = async move {
         while let Some((when, bytes)) = due.recv().await {
             sleep_until(when).await;
-            link.until(|link| lane(link) != Lane::Hold).await;
+            link.until(|link| delivery(link) != Delivery::Hold).await;
             if to.write_all(&bytes).await.is_err() {
                 return;
             }
@@ -345,7 +353,7 @@ mod tests {
 
     /// Starts a proxy with an echo server as node 1. The test acts as node 0, but its process id is
     /// not registered yet.
-    async fn wire() -> (PeerWire, SocketAddr) {
+    async fn wire() -> (PeerProxy, SocketAddr) {
         let echo = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let listening = echo.local_addr().expect("bound");
         tokio::spawn(async move {
@@ -359,17 +367,17 @@ mod tests {
         let free = || std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
         let advertised = free().expect("a port");
         let unused = Route { advertised: free().expect("a port"), listening };
-        let wire = PeerWire::start_taped(&[unused, Route { advertised, listening }]).await;
+        let wire = PeerProxy::start_recording(&[unused, Route { advertised, listening }]).await;
         (wire.expect("the ports are free"), advertised)
     }
 
-    async fn say(stream: &mut TcpStream, limit: Duration) -> Option<Duration> {
+    async fn ping(stream: &mut TcpStream, limit: Duration) -> Option<Duration> {
         let start = Instant::now();
         stream.write_all(b"ping").await.ok()?;
-        hear(stream, limit).await.then(|| start.elapsed())
+        read_echo(stream, limit).await.then(|| start.elapsed())
     }
 
-    async fn hear(stream: &mut TcpStream, limit: Duration) -> bool {
+    async fn read_echo(stream: &mut TcpStream, limit: Duration) -> bool {
         let mut heard = [0; 4];
         matches!(timeout(limit, stream.read_exact(&mut heard)).await, Ok(Ok(_)))
     }
@@ -378,30 +386,30 @@ mod tests {
     async fn faults_come_and_go_on_a_living_connection() {
         let (wire, address) = wire().await;
         let mut stream = TcpStream::connect(address).await.expect("connected");
-        assert!(say(&mut stream, LONG).await.is_some());
-        assert_eq!(wire.tapes(), [b"ping", b"ping"], "there and back");
+        assert!(ping(&mut stream, LONG).await.is_some());
+        assert_eq!(wire.recordings(), [b"ping", b"ping"], "there and back");
 
         wire.set_process(0, std::process::id());
         wire.set(0, 1, Link::slow(SHORT));
-        assert!(say(&mut stream, LONG).await.expect("an answer") >= SHORT);
+        assert!(ping(&mut stream, LONG).await.expect("an answer") >= SHORT);
 
-        for silence in [Link::NO_ANSWERS, Link::BLACK_HOLE] {
+        for silence in [Link::NO_RESPONSES, Link::BLACK_HOLE] {
             wire.set(0, 1, silence);
-            assert!(say(&mut stream, SHORT).await.is_none());
+            assert!(ping(&mut stream, SHORT).await.is_none());
             wire.heal();
-            assert!(hear(&mut stream, LONG).await, "what was held arrives");
+            assert!(read_echo(&mut stream, LONG).await, "what was held arrives");
         }
 
         // A fault on the reverse link does not affect this connection.
         wire.set(1, 0, Link::CUT);
-        assert!(say(&mut stream, LONG).await.is_some());
+        assert!(ping(&mut stream, LONG).await.is_some());
 
-        wire.part(&[0], Link::CUT);
-        assert!(say(&mut stream, LONG).await.is_none());
+        wire.partition(&[0], Link::CUT);
+        assert!(ping(&mut stream, LONG).await.is_none());
         let mut next = TcpStream::connect(address).await.expect("the listener is there");
-        assert!(say(&mut next, LONG).await.is_none(), "and lets nobody through");
+        assert!(ping(&mut next, LONG).await.is_none(), "and lets nobody through");
         wire.heal();
         let mut next = TcpStream::connect(address).await.expect("connected");
-        assert!(say(&mut next, LONG).await.is_some());
+        assert!(ping(&mut next, LONG).await.is_some());
     }
 }

@@ -5,19 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use wire::AuditEntry;
 
-use crate::history::{Action, Answer, History, Operation, Outcome};
+use crate::history::{Action, History, ObservedResponse, Operation, Outcome};
 
 /// Compares audit log entries, one at a time, with the history that clients recorded.
 #[derive(Debug)]
-pub struct Receipts<'a> {
+pub struct ReceiptChecker<'a> {
     /// Operations whose audit entry has not been seen yet, by log index.
-    open: BTreeMap<u64, &'a Operation>,
+    unmatched: BTreeMap<u64, &'a Operation>,
     released: BTreeSet<String>,
     faults: Vec<String>,
 }
 
-impl<'a> Receipts<'a> {
-    pub fn of(history: &'a History) -> Self {
+impl<'a> ReceiptChecker<'a> {
+    pub fn new(history: &'a History) -> Self {
         let (mut open, mut faults) = (BTreeMap::new(), Vec::new());
         for one in &history.0 {
             let is_owed = matches!(one.outcome, Outcome::Ok(_)) && one.action != Action::Describe;
@@ -32,20 +32,22 @@ impl<'a> Receipts<'a> {
             }
             called = called.max(one.called);
         }
-        Self { open, released: BTreeSet::new(), faults }
+        Self { unmatched: open, released: BTreeSet::new(), faults }
     }
 
     pub fn compare(&mut self, entry: &AuditEntry) {
         if entry.effective == "released" && !self.released.insert(entry.operation.clone()) {
             self.faults.push(format!("released twice: {entry:?}"));
         }
-        if let Some(one) = self.open.remove(&entry.leaf).filter(|one| !is_record_of(entry, one)) {
+        if let Some(one) =
+            self.unmatched.remove(&entry.leaf).filter(|one| !is_record_of(entry, one))
+        {
             self.faults.push(format!("{one:?} is recorded as {entry:?}"));
         }
     }
 
     pub fn faults(mut self) -> Vec<String> {
-        self.faults.extend(self.open.values().map(|one| format!("not in the log: {one:?}")));
+        self.faults.extend(self.unmatched.values().map(|one| format!("not in the log: {one:?}")));
         self.faults
     }
 }
@@ -69,7 +71,7 @@ fn is_record_of(entry: &AuditEntry, one: &Operation) -> bool {
     };
     entry.action == action
         && match &one.outcome {
-            Outcome::Ok(Answer::Used { version }) => {
+            Outcome::Ok(ObservedResponse::Used { version }) => {
                 entry.effective == "released" && key.version == *version
             }
             Outcome::Ok(_) => entry.effective == "done",
@@ -113,11 +115,11 @@ mod tests {
                 action: Action::Encrypt,
                 called: at,
                 returned: at,
-                outcome: Outcome::Ok(Answer::Used { version: 1 }),
+                outcome: Outcome::Ok(ObservedResponse::Used { version: 1 }),
                 receipt,
             };
             let history = History((0..).zip(receipts).map(used).collect());
-            let mut checked = Receipts::of(&history);
+            let mut checked = ReceiptChecker::new(&history);
             checked.compare(&entry(1, "a", "released"));
             checked.compare(&second);
             let found = checked.faults().concat();

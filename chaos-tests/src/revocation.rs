@@ -10,7 +10,7 @@ use crate::history::{Action, History, Nanos, Operation, Outcome};
 
 /// A cryptographic operation that succeeded although its key had been revoked.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Stale {
+pub struct StaleOperation {
     pub revocation: Operation,
     pub usage: Operation,
 }
@@ -18,7 +18,7 @@ pub struct Stale {
 /// The result of the revocation check. The counts let a test confirm that the check was not
 /// vacuous.
 #[derive(Debug, Default)]
-pub struct Judgement {
+pub struct RevocationReport {
     pub revocations: usize,
     /// The number of cryptographic operations started after their key's revocation was
     /// acknowledged.
@@ -26,20 +26,20 @@ pub struct Judgement {
     /// The shortest time between a revocation's acknowledgement and the start of such an operation
     /// on that key.
     pub earliest: Option<Nanos>,
-    pub stale: Vec<Stale>,
+    pub stale: Vec<StaleOperation>,
 }
 
 /// Finds cryptographic operations that succeeded after their key was revoked.
-pub fn check(history: &History) -> Judgement {
-    let mut judgement = Judgement::default();
+pub fn check(history: &History) -> RevocationReport {
+    let mut judgement = RevocationReport::default();
     for operations in history.by_key().values() {
-        judge_key(operations, &mut judgement);
+        check_key(operations, &mut judgement);
     }
     judgement
 }
 
-fn judge_key(operations: &[&Operation], judgement: &mut Judgement) {
-    let uses: Vec<_> = operations.iter().filter(|one| one.action.is_use()).collect();
+fn check_key(operations: &[&Operation], judgement: &mut RevocationReport) {
+    let uses: Vec<_> = operations.iter().filter(|one| one.action.is_crypto_operation()).collect();
     for revocation in operations {
         if !matches!(revocation.outcome, Outcome::Ok(_)) || !revokes_anything(revocation.action) {
             continue;
@@ -64,9 +64,10 @@ fn judge_key(operations: &[&Operation], judgement: &mut Judgement) {
                 ended && lift.called < usage.returned
             });
             if matches!(usage.outcome, Outcome::Ok(_)) && !excused {
-                judgement
-                    .stale
-                    .push(Stale { revocation: (*revocation).clone(), usage: (**usage).clone() });
+                judgement.stale.push(StaleOperation {
+                    revocation: (*revocation).clone(),
+                    usage: (**usage).clone(),
+                });
             }
         }
     }
@@ -118,7 +119,7 @@ fn lifts(lift: Action, revocation: Action) -> bool {
     }
 }
 
-impl fmt::Display for Judgement {
+impl fmt::Display for RevocationReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { revocations, probes, earliest, stale } = self;
         let earliest = earliest.unwrap_or_default() / 1000;
@@ -128,7 +129,7 @@ impl fmt::Display for Judgement {
              after): {} stale",
             stale.len()
         )?;
-        for Stale { revocation, usage } in stale {
+        for StaleOperation { revocation, usage } in stale {
             write!(f, "\n  {revocation:?}\n    did not stop {usage:?}")?;
         }
         Ok(())

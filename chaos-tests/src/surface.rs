@@ -12,14 +12,14 @@ use std::process::Command;
 use serde_json::Value;
 
 /// Maps each heading, such as a route or command, to its items, such as parameters or flags.
-pub type List = BTreeMap<String, BTreeSet<String>>;
+pub type SurfaceList = BTreeMap<String, BTreeSet<String>>;
 
 /// The heading prefix of response schemas. All other headings are treated as caller input.
-const ANSWERS: &str = "answers ";
+const RESPONSE_PREFIX: &str = "answers ";
 
 /// Parses a list of headings with indented items. Lines starting with `#` are comments.
-pub fn parse(text: &str) -> List {
-    let mut list = List::new();
+pub fn parse(text: &str) -> SurfaceList {
+    let mut list = SurfaceList::new();
     let mut heading = String::new();
     for line in text.lines().filter(|line| !line.trim().is_empty() && !line.starts_with('#')) {
         if let Some(line) = line.strip_prefix("  ") {
@@ -33,7 +33,7 @@ pub fn parse(text: &str) -> List {
     list
 }
 
-pub fn print(list: &List) -> String {
+pub fn print(list: &SurfaceList) -> String {
     let mut text = String::new();
     for (heading, lines) in list {
         let _ = writeln!(text, "{heading}");
@@ -45,17 +45,17 @@ pub fn print(list: &List) -> String {
 }
 
 /// Describes each change from `released` to `current` that would break an existing caller.
-pub fn missed(released: &List, current: &List) -> Vec<String> {
+pub fn breaking_changes(released: &SurfaceList, current: &SurfaceList) -> Vec<String> {
     let mut missed = Vec::new();
     for (heading, before) in released {
         let Some(now) = current.get(heading) else {
             missed.push(format!("{heading}: it is gone"));
             continue;
         };
-        let asked = !heading.starts_with(ANSWERS);
+        let asked = !heading.starts_with(RESPONSE_PREFIX);
         for line in before {
-            let (name, may_lack) = bare(line);
-            match now.iter().map(|line| bare(line)).find(|(now, _)| *now == name) {
+            let (name, may_lack) = strip_optional(line);
+            match now.iter().map(|line| strip_optional(line)).find(|(now, _)| *now == name) {
                 None => missed.push(format!("{heading}: {name} is gone")),
                 Some((_, may_lack_now)) if asked && may_lack && !may_lack_now => {
                     missed.push(format!("{heading}: {name} may no longer be left out"));
@@ -66,9 +66,9 @@ pub fn missed(released: &List, current: &List) -> Vec<String> {
                 Some(_) => {}
             }
         }
-        let known: BTreeSet<_> = before.iter().map(|line| bare(line).0).collect();
-        let demands = now.iter().map(|line| bare(line)).filter(|(_, may_lack)| !may_lack);
-        for (name, _) in demands.filter(|(name, _)| asked && is_demand(name)) {
+        let known: BTreeSet<_> = before.iter().map(|line| strip_optional(line).0).collect();
+        let demands = now.iter().map(|line| strip_optional(line)).filter(|(_, may_lack)| !may_lack);
+        for (name, _) in demands.filter(|(name, _)| asked && is_input(name)) {
             if !known.contains(name) {
                 missed.push(format!("{heading}: {name} is asked of callers that do not know it"));
             }
@@ -80,26 +80,26 @@ pub fn missed(released: &List, current: &List) -> Vec<String> {
 /// Prefixes of items that callers never have to supply, so adding one is not a breaking change.
 const OFFERS: [&str; 6] = ["word ", "operation ", "status ", "variable ", "type ", "label "];
 
-fn is_demand(line: &str) -> bool {
+fn is_input(line: &str) -> bool {
     !OFFERS.iter().any(|offer| line.starts_with(offer))
 }
 
-fn bare(line: &str) -> (&str, bool) {
+fn strip_optional(line: &str) -> (&str, bool) {
     let optional = line.strip_prefix('[').and_then(|line| line.strip_suffix(']'));
     (optional.unwrap_or(line), optional.is_some())
 }
 
 /// Returns the union of both lists. On a conflict the stronger guarantee wins: optional for inputs,
 /// always present for responses.
-pub fn joined(released: &List, current: &List) -> List {
+pub fn merge(released: &SurfaceList, current: &SurfaceList) -> SurfaceList {
     let mut all = released.clone();
     for (heading, lines) in current {
         let known = all.entry(heading.clone()).or_default();
         for line in lines {
-            let (name, is_optional) = bare(line);
-            let is_stronger = is_optional != heading.starts_with(ANSWERS);
-            if is_stronger || !known.iter().any(|before| bare(before).0 == name) {
-                known.retain(|before| bare(before).0 != name);
+            let (name, is_optional) = strip_optional(line);
+            let is_stronger = is_optional != heading.starts_with(RESPONSE_PREFIX);
+            if is_stronger || !known.iter().any(|before| strip_optional(before).0 == name) {
+                known.retain(|before| strip_optional(before).0 != name);
                 known.insert(line.clone());
             }
         }
@@ -109,8 +109,9 @@ pub fn joined(released: &List, current: &List) -> List {
 
 /// Extracts two lists from an `OpenAPI` document: routes with their parameters, and request and
 /// response schemas.
-pub fn http(document: &Value) -> (List, List) {
-    let (mut routes, mut taken, mut answered) = (List::new(), BTreeSet::new(), BTreeSet::new());
+pub fn http(document: &Value) -> (SurfaceList, SurfaceList) {
+    let (mut routes, mut taken, mut answered) =
+        (SurfaceList::new(), BTreeSet::new(), BTreeSet::new());
     let schemas = &document["components"]["schemas"];
     for (path, methods) in document["paths"].as_object().expect("paths") {
         for (method, operation) in methods.as_object().expect("methods") {
@@ -126,12 +127,12 @@ pub fn http(document: &Value) -> (List, List) {
             }
             let statuses = operation["responses"].as_object().expect("responses");
             lines.extend(statuses.keys().map(|status| format!("status {status}")));
-            reach(&operation["requestBody"], schemas, &mut taken);
-            reach(&operation["responses"], schemas, &mut answered);
+            collect_references(&operation["requestBody"], schemas, &mut taken);
+            collect_references(&operation["responses"], schemas, &mut answered);
         }
     }
-    let mut shapes = List::new();
-    for (names, prefix) in [(taken, "takes "), (answered, ANSWERS)] {
+    let mut shapes = SurfaceList::new();
+    for (names, prefix) in [(taken, "takes "), (answered, RESPONSE_PREFIX)] {
         for name in names {
             let mut lines = BTreeSet::new();
             fields(&schemas[&name], schemas, false, &mut lines);
@@ -150,18 +151,20 @@ fn name_of(reference: &str) -> &str {
 }
 
 /// Collects the names of all schemas reachable from `value` through `$ref`.
-fn reach(value: &Value, schemas: &Value, names: &mut BTreeSet<String>) {
+fn collect_references(value: &Value, schemas: &Value, names: &mut BTreeSet<String>) {
     match value {
         Value::Object(fields) => {
             if let Some(Value::String(reference)) = fields.get("$ref") {
                 let name = name_of(reference);
                 if names.insert(name.to_owned()) {
-                    reach(&schemas[name], schemas, names);
+                    collect_references(&schemas[name], schemas, names);
                 }
             }
-            fields.values().for_each(|value| reach(value, schemas, names));
+            fields.values().for_each(|value| collect_references(value, schemas, names));
         }
-        Value::Array(items) => items.iter().for_each(|value| reach(value, schemas, names)),
+        Value::Array(items) => {
+            items.iter().for_each(|value| collect_references(value, schemas, names))
+        }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
     }
 }
@@ -212,8 +215,8 @@ fn shape(schema: &Value) -> String {
 }
 
 /// Every command with its flags, arguments and variables, from what `--help` prints.
-pub fn commands(program: &Path) -> List {
-    let mut list = List::new();
+pub fn commands(program: &Path) -> SurfaceList {
+    let mut list = SurfaceList::new();
     let mut left = vec![Vec::new()];
     while let Some(path) = left.pop() {
         let help = help(program, &path);
@@ -304,7 +307,7 @@ fn arguments(help: &str) -> BTreeSet<String> {
 
 /// Adds the metric names, types and labels in `/metrics` output to `list`. For gauges it also adds
 /// label values, except versions and node names.
-pub fn metrics(exposition: &str, list: &mut List) {
+pub fn metrics(exposition: &str, list: &mut SurfaceList) {
     let (mut name, mut kind) = ("", "");
     for line in exposition.lines() {
         if let Some(of) = line.strip_prefix("# TYPE ") {
@@ -325,8 +328,8 @@ pub fn metrics(exposition: &str, list: &mut List) {
 }
 
 /// The keys of a plain YAML file such as `values.yaml`: maps in maps, no lists of maps.
-pub fn yaml_keys(text: &str) -> List {
-    let mut list = List::new();
+pub fn yaml_keys(text: &str) -> SurfaceList {
+    let mut list = SurfaceList::new();
     let mut path: Vec<(usize, String)> = Vec::new();
     for line in text.lines() {
         let inner = line.trim_start();
@@ -359,11 +362,11 @@ answers Key
 ";
 
     fn after(change: impl FnOnce(&str) -> String) -> Vec<String> {
-        missed(&parse(RELEASED), &parse(&change(RELEASED)))
+        breaking_changes(&parse(RELEASED), &parse(&change(RELEASED)))
     }
 
     #[test]
-    fn more_may_be_offered_and_less_asked() {
+    fn compatible_changes_are_accepted() {
         assert_eq!(parse(&print(&parse(RELEASED))), parse(RELEASED));
         let more = "takes New\n  needed: string\n";
         assert!(after(|text| text.to_owned() + "  word new\n  new: string\n" + more).is_empty());
@@ -373,7 +376,7 @@ answers Key
     }
 
     #[test]
-    fn what_breaks_a_caller_is_told() {
+    fn breaking_changes_are_reported() {
         for (from, to, why) in [
             ("  name: string\n", "", "takes CreateKey: name: string is gone"),
             ("id: string", "id: integer", "answers Key: id: string is gone"),
@@ -389,7 +392,7 @@ answers Key
     }
 
     #[test]
-    fn what_an_option_says_is_no_name_of_it() {
+    fn option_help_text_is_not_parsed_as_a_name() {
         let help = "Usage: s [OPTIONS]\n\nOptions:\n      --all\n          As <many> as it is\n\nGlobal \
                     options:\n  -o, --output <FORMAT>\n          The form of it [env:\n          OF=] \
                     [possible values: a, b]\n";
@@ -408,10 +411,10 @@ answers Key
     #[test]
     fn the_lists_only_grow() {
         let (released, current) = (parse("a\n  [x]\n  y\n"), parse("a\n  x\n  z\nb\n"));
-        assert_eq!(print(&joined(&released, &current)), "a\n  [x]\n  y\n  z\nb\n");
+        assert_eq!(print(&merge(&released, &current)), "a\n  [x]\n  y\n  z\nb\n");
         let released = parse("a\n  x\nanswers b\n  [x]\n  y\n");
         let current = parse("a\n  [x]\nanswers b\n  x\n  [y]\n");
-        assert_eq!(print(&joined(&released, &current)), "a\n  [x]\nanswers b\n  x\n  y\n");
+        assert_eq!(print(&merge(&released, &current)), "a\n  [x]\nanswers b\n  x\n  y\n");
     }
 
     #[test]

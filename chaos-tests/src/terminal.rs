@@ -9,30 +9,30 @@ use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
 /// Runs a command in a terminal that is `columns` wide and returns its output.
-pub fn printed(mut command: Command, columns: u16) -> String {
-    let (outside, inside) = window(columns);
+pub fn run_with_width(mut command: Command, columns: u16) -> String {
+    let (outside, inside) = open_pty(columns);
     let child = command.stdout(inside).spawn().expect("the program runs");
     // `command` keeps the terminal's slave end open, which would prevent end-of-file.
     drop(command);
-    let (status, text) = rest(outside, child);
+    let (status, text) = read_until_exit(outside, child);
     assert!(status.success(), "{status}: {text}");
     text
 }
 
 /// Runs an interactive command, enters `line` at its prompt, and returns the exit status and
 /// terminal output.
-pub fn answered(mut command: Command, line: &str) -> (ExitStatus, String) {
-    let (mut outside, inside) = window(100);
+pub fn run_with_input(mut command: Command, line: &str) -> (ExitStatus, String) {
+    let (mut outside, inside) = open_pty(100);
     let end = || inside.try_clone().expect("a file descriptor");
     let child = command.stdin(end()).stdout(end()).stderr(end()).spawn().expect("it runs");
     drop((command, inside));
     // The terminal buffers the input until the command reads it.
     outside.write_all(format!("{line}\n").as_bytes()).expect("somebody listens");
-    rest(outside, child)
+    read_until_exit(outside, child)
 }
 
 /// Opens a pseudoterminal and returns its master and slave ends.
-fn window(columns: u16) -> (File, OwnedFd) {
+fn open_pty(columns: u16) -> (File, OwnedFd) {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY;
     let outside = openpt(flags).expect("a pseudoterminal");
     grantpt(&outside).expect("it is ours");
@@ -43,7 +43,7 @@ fn window(columns: u16) -> (File, OwnedFd) {
     (outside.into(), inside)
 }
 
-fn rest(mut outside: File, mut child: Child) -> (ExitStatus, String) {
+fn read_until_exit(mut outside: File, mut child: Child) -> (ExitStatus, String) {
     let mut text = Vec::new();
     // On Linux, reading a closed pseudoterminal ends with an error instead of end-of-file.
     let _ = outside.read_to_end(&mut text);

@@ -14,21 +14,21 @@ use tempfile::TempDir;
 use tokio::process::Command;
 
 use crate::dev_cluster::DevCluster;
-use crate::joining_node::{run_within, said};
+use crate::joining_node::{output_text, run_within};
 
 /// The timeout for one tool run. It is long because Go first compiles its library.
-const TOUR_MAX: Duration = Duration::from_mins(20);
+const TOOL_TIMEOUT: Duration = Duration::from_mins(20);
 
 /// A working directory with one third-party tool's test scripts and the cluster's `OpenAPI`
 /// document.
 #[derive(Debug)]
-pub struct Tour {
+pub struct ToolWorkspace {
     folder: TempDir,
     environment: Vec<(&'static str, String)>,
 }
 
-impl Tour {
-    pub async fn of(cluster: &DevCluster, name: &str) -> Self {
+impl ToolWorkspace {
+    pub async fn new(cluster: &DevCluster, name: &str) -> Self {
         let folder = TempDir::with_prefix("strongroom-tour-").expect("a temporary folder");
         let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tours").join(name);
         for file in fs::read_dir(scripts).expect("the scripts are there").flatten() {
@@ -47,7 +47,7 @@ impl Tour {
     }
 
     #[must_use]
-    pub fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
+    pub fn with_env(mut self, name: &'static str, value: impl Into<String>) -> Self {
         self.environment.push((name, value.into()));
         self
     }
@@ -61,8 +61,8 @@ impl Tour {
         let mut command = Command::new(&program);
         command.args(arguments).current_dir(self.folder.path());
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
-        let output = run_within(TOUR_MAX, &mut command).await;
-        let (program, said) = (program.as_ref().display(), said(&output));
+        let output = run_within(TOOL_TIMEOUT, &mut command).await;
+        let (program, said) = (program.as_ref().display(), output_text(&output));
         assert!(output.status.success(), "{program} {arguments:?}: {}\n{said}", output.status);
         said
     }

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-pub use self::acknowledged::{Ledger, Value};
-pub use self::caller::{Called, Caller};
-use self::key_pool::Board;
+pub use self::acknowledged::{AcknowledgedData, Value};
+pub use self::caller::{Caller, WorkloadTarget};
+use self::key_pool::KeyPool;
 use crate::history::{Action, Outcome, Recorder};
 use crate::random::Random;
 
@@ -23,34 +23,39 @@ use crate::random::Random;
 #[derive(Debug)]
 pub struct Load {
     pub recorder: Arc<Recorder>,
-    pub ledger: Arc<Ledger>,
+    pub acknowledged: Arc<AcknowledgedData>,
     stop: Arc<AtomicBool>,
     callers: Vec<JoinHandle<()>>,
 }
 
 /// How many keys and ciphertexts [`Load::values`] creates before it switches to decrypting only.
 #[derive(Clone, Copy, Debug)]
-pub struct Amount {
+pub struct LoadSize {
     pub keys: usize,
     pub values: usize,
 }
 
 /// The pause after a failed request.
-const REST: Duration = Duration::from_millis(20);
+const ERROR_BACKOFF: Duration = Duration::from_millis(20);
 
 const VALUE_BYTES: Range<usize> = 1..65_537;
 
 impl Load {
     /// Starts clients that create `amount` keys and ciphertexts through random nodes, and keep
     /// decrypting until stopped. Acknowledged results are kept for later verification.
-    pub fn values(cluster: &impl Called, clients: u32, amount: Amount, seed: u64) -> Self {
+    pub fn values(
+        cluster: &impl WorkloadTarget,
+        clients: u32,
+        amount: LoadSize,
+        seed: u64,
+    ) -> Self {
         let begun = Arc::new(AtomicUsize::new(0));
-        Self::start(cluster, clients, seed, move |mut caller, ledger, stop| {
+        Self::start(cluster, clients, seed, move |mut caller, acknowledged, stop| {
             let begun = Arc::clone(&begun);
             async move {
                 while !stop.load(Ordering::Relaxed) {
                     let node = caller.any_node();
-                    let (keys, values) = ledger.size();
+                    let (keys, values) = acknowledged.size();
                     // Spread key creation evenly over the run, in proportion to the ciphertexts
                     // produced.
                     let due = (values + 1) * amount.keys / amount.values.max(1) + 1;
@@ -59,16 +64,16 @@ impl Load {
                         // may have succeeded.
                         let name = format!("key-{}", begun.fetch_add(1, Ordering::Relaxed));
                         if let Outcome::Ok(_) = caller.create(node, &name).await {
-                            ledger.add_key(name);
+                            acknowledged.add_key(name);
                         }
                     } else if values < amount.values && caller.random.percent(60) {
-                        let keys = ledger.keys();
+                        let keys = acknowledged.keys();
                         let key = &keys[caller.random.index(keys.len())];
-                        let len = len(&mut caller.random);
+                        let len = random_len(&mut caller.random);
                         if let (_, Some(value)) = caller.encrypt(node, key, len).await {
-                            ledger.add_value(value);
+                            acknowledged.add_value(value);
                         }
-                    } else if let Some(value) = ledger.any_value(&mut caller.random) {
+                    } else if let Some(value) = acknowledged.any_value(&mut caller.random) {
                         caller.decrypt(node, &value).await;
                     }
                 }
@@ -79,8 +84,8 @@ impl Load {
     /// Starts a write-heavy workload. Each client creates and rotates its own keys, and encrypts
     /// with each new version to prove that it exists. Acknowledged results are kept for later
     /// verification.
-    pub fn changes(cluster: &impl Called, clients: u32, seed: u64) -> Self {
-        Self::start(cluster, clients, seed, |mut caller, ledger, stop| async move {
+    pub fn changes(cluster: &impl WorkloadTarget, clients: u32, seed: u64) -> Self {
+        Self::start(cluster, clients, seed, |mut caller, acknowledged, stop| async move {
             let (mut made, mut own) = (0, Vec::new());
             while !stop.load(Ordering::Relaxed) {
                 let node = caller.any_node();
@@ -92,7 +97,7 @@ impl Load {
                     let key = format!("c{}-{made}", caller.number);
                     let outcome = caller.create(node, &key).await;
                     if let Outcome::Ok(_) = outcome {
-                        ledger.add_key(key.clone());
+                        acknowledged.add_key(key.clone());
                         own.push(key.clone());
                     }
                     Some((key, outcome))
@@ -107,16 +112,16 @@ impl Load {
                     Some((key, Outcome::Ok(_))) => {
                         let node = caller.any_node();
                         if let (_, Some(value)) = caller.encrypt(node, &key, 64).await {
-                            ledger.add_value(value);
+                            acknowledged.add_value(value);
                         }
                     }
                     // The cluster is unavailable. Back off to leave CPU time for the nodes.
-                    Some(_) => tokio::time::sleep(REST).await,
+                    Some(_) => tokio::time::sleep(ERROR_BACKOFF).await,
                     None => {
-                        if let Some(value) = ledger.any_value(&mut caller.random)
+                        if let Some(value) = acknowledged.any_value(&mut caller.random)
                             && !matches!(caller.decrypt(node, &value).await, Outcome::Ok(_))
                         {
-                            tokio::time::sleep(REST).await;
+                            tokio::time::sleep(ERROR_BACKOFF).await;
                         }
                     }
                 }
@@ -126,9 +131,9 @@ impl Load {
 
     /// Starts clients that encrypt, decrypt, read and change a few shared keys. Each key is
     /// replaced before its history gets too long for the linearizability checker.
-    pub fn storm(cluster: &impl Called, clients: u32, keys: usize, seed: u64) -> Self {
-        let board = Arc::new(Board::new(keys));
-        Self::start(cluster, clients, seed, move |mut caller, ledger, stop| {
+    pub fn storm(cluster: &impl WorkloadTarget, clients: u32, keys: usize, seed: u64) -> Self {
+        let board = Arc::new(KeyPool::new(keys));
+        Self::start(cluster, clients, seed, move |mut caller, acknowledged, stop| {
             let board = Arc::clone(&board);
             async move {
                 while !stop.load(Ordering::Relaxed) {
@@ -136,7 +141,7 @@ impl Load {
                     let (key, fresh) = board.take(&mut caller.random);
                     if fresh {
                         if let Outcome::Ok(_) = caller.create(node, &key).await {
-                            ledger.add_key(key.clone());
+                            acknowledged.add_key(key.clone());
                         }
                         continue;
                     }
@@ -175,25 +180,25 @@ impl Load {
         })
     }
 
-    fn start<W, F>(cluster: &impl Called, clients: u32, seed: u64, work: W) -> Self
+    fn start<W, F>(cluster: &impl WorkloadTarget, clients: u32, seed: u64, work: W) -> Self
     where
-        W: Fn(Caller, Arc<Ledger>, Arc<AtomicBool>) -> F,
+        W: Fn(Caller, Arc<AcknowledgedData>, Arc<AtomicBool>) -> F,
         F: Future<Output = ()> + Send + 'static,
     {
         let recorder = Arc::new(Recorder::default());
-        let ledger = Arc::new(Ledger::default());
+        let acknowledged = Arc::new(AcknowledgedData::default());
         let stop = Arc::new(AtomicBool::new(false));
         let callers = (0..clients)
             .map(|number| {
                 let caller = Caller::new(cluster, number, Arc::clone(&recorder), seed);
-                tokio::spawn(work(caller, Arc::clone(&ledger), Arc::clone(&stop)))
+                tokio::spawn(work(caller, Arc::clone(&acknowledged), Arc::clone(&stop)))
             })
             .collect();
-        Self { recorder, ledger, stop, callers }
+        Self { recorder, acknowledged, stop, callers }
     }
 
     /// Another caller that records into the same history.
-    pub fn caller(&self, cluster: &impl Called, number: u32) -> Caller {
+    pub fn caller(&self, cluster: &impl WorkloadTarget, number: u32) -> Caller {
         Caller::new(cluster, number, Arc::clone(&self.recorder), u64::from(number))
     }
 
@@ -207,7 +212,7 @@ impl Load {
 }
 
 /// Returns a random plaintext length, distributed log-uniformly.
-fn len(random: &mut Random) -> usize {
+fn random_len(random: &mut Random) -> usize {
     let magnitude = random.within(0..17);
     let len = (1 << magnitude) + random.within(0..(1 << magnitude));
     usize::try_from(len).expect("small").clamp(VALUE_BYTES.start, VALUE_BYTES.end - 1)

@@ -41,7 +41,7 @@ pub struct GrantFile {
 
 /// A syntax error in an operators file or a grant file.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
-pub enum Unreadable {
+pub enum AdmissionFileError {
     #[error("line {line}: {why}")]
     Line { line: usize, why: &'static str },
     #[error("{0} is missing")]
@@ -61,10 +61,10 @@ impl OperatorsFile {
         text
     }
 
-    pub fn parse(text: &str) -> Result<Self, Unreadable> {
+    pub fn parse(text: &str) -> Result<Self, AdmissionFileError> {
         let (mut threshold, mut operators) = (None, Vec::new());
         for (line, name, value) in lines(text)? {
-            let wrong = |why| Unreadable::Line { line, why };
+            let wrong = |why| AdmissionFileError::Line { line, why };
             match name {
                 "threshold" => {
                     let number = value.parse().ok().filter(|number| *number > 0);
@@ -76,9 +76,9 @@ impl OperatorsFile {
             }
         }
         if operators.is_empty() {
-            return Err(Unreadable::Missing("a line `operator = KEY`"));
+            return Err(AdmissionFileError::Missing("a line `operator = KEY`"));
         }
-        let threshold = threshold.ok_or(Unreadable::Missing("the line `threshold = N`"))?;
+        let threshold = threshold.ok_or(AdmissionFileError::Missing("the line `threshold = N`"))?;
         Ok(Self { threshold, operators })
     }
 }
@@ -103,10 +103,10 @@ impl GrantFile {
         text
     }
 
-    pub fn parse(text: &str) -> Result<Self, Unreadable> {
+    pub fn parse(text: &str) -> Result<Self, AdmissionFileError> {
         let (mut statement, mut file) = (None, Self::default());
         for (line, name, value) in lines(text)? {
-            let wrong = |why| Unreadable::Line { line, why };
+            let wrong = |why| AdmissionFileError::Line { line, why };
             match name {
                 "statement" if value.len() <= 2 * STATEMENT_MAX => {
                     let bytes = hex::decode(value);
@@ -119,13 +119,14 @@ impl GrantFile {
                 _ => return Err(wrong("`statement = ...` or `signature = ...` is expected")),
             }
         }
-        let statement = statement.ok_or(Unreadable::Missing("the line `statement = ...`"))?;
+        let statement =
+            statement.ok_or(AdmissionFileError::Missing("the line `statement = ...`"))?;
         Ok(Self { statement, ..file })
     }
 }
 
 /// Splits the text into `(line number, name, value)` entries, skipping blank lines and comments.
-fn lines(text: &str) -> Result<Vec<(usize, &str, &str)>, Unreadable> {
+fn lines(text: &str) -> Result<Vec<(usize, &str, &str)>, AdmissionFileError> {
     let text = text.trim_start_matches('\u{feff}');
     (1..)
         .zip(text.lines().map(str::trim))
@@ -133,7 +134,7 @@ fn lines(text: &str) -> Result<Vec<(usize, &str, &str)>, Unreadable> {
         .map(|(line, text)| {
             let (name, value) = text
                 .split_once('=')
-                .ok_or(Unreadable::Line { line, why: "`name = value` is expected" })?;
+                .ok_or(AdmissionFileError::Line { line, why: "`name = value` is expected" })?;
             Ok((line, name.trim(), value.trim()))
         })
         .collect()
@@ -159,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_files_survive_their_text_and_an_editor_s() {
+    fn files_round_trip_with_bom_and_crlf() {
         let operators = OperatorsFile { threshold: 2, operators: vec![[1; 32], [2; 32]] };
         let grant = GrantFile {
             statement: vec![7; 90],
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_told_with_its_line() {
+    fn errors_include_the_line_number() {
         let operator = hex::encode([1; 32]);
         for (text, why) in [
             (String::new(), "a line `operator = KEY` is missing"),

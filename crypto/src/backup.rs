@@ -22,9 +22,9 @@ use x25519_dalek::{PublicKey, StaticSecret};
 use zeroize::Zeroizing;
 
 /// The number of plaintext bytes in one age chunk.
-const CHUNK: u64 = 64 << 10;
-const TAG: u64 = 16;
-const BUFFER: usize = 256 << 10;
+const CHUNK_LEN: u64 = 64 << 10;
+const TAG_LEN: u64 = 16;
+const BUFFER_LEN: usize = 256 << 10;
 
 /// An X25519 public key that a backup is encrypted to.
 #[derive(Clone, PartialEq, Eq)]
@@ -149,27 +149,28 @@ impl fmt::Debug for Identities {
     }
 }
 
-/// A writer that encrypts its input. The output cannot be decrypted unless [`Encrypting::finish`]
+/// A writer that encrypts its input. The output cannot be decrypted unless [`EncryptingWriter::finish`]
 /// is called.
-pub struct Encrypting<W: Write> {
-    stream: StreamWriter<Counted<W>>,
+pub struct EncryptingWriter<W: Write> {
+    stream: StreamWriter<CountingWriter<W>>,
     head: u64,
 }
 
-impl<W: Write> Encrypting<W> {
+impl<W: Write> EncryptingWriter<W> {
     /// Starts a file that any one of `recipients` can decrypt. At least one recipient is required.
     pub fn start(recipients: &[Recipient], target: W) -> io::Result<Self> {
         let written = Arc::new(AtomicU64::new(0));
         let each = recipients.iter().map(|recipient| &recipient.0 as &dyn age::Recipient);
         let encryptor = Encryptor::with_recipients(each)
             .map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "there is no recipient"))?;
-        let stream = encryptor.wrap_output(Counted { target, written: Arc::clone(&written) })?;
+        let stream =
+            encryptor.wrap_output(CountingWriter { target, written: Arc::clone(&written) })?;
         Ok(Self { stream, head: written.load(Ordering::Relaxed) })
     }
 
     /// Returns the size of the encrypted file for a plaintext of `bytes` bytes.
     pub fn length(&self, bytes: u64) -> u64 {
-        self.head + bytes + bytes.div_ceil(CHUNK).max(1) * TAG
+        self.head + bytes + bytes.div_ceil(CHUNK_LEN).max(1) * TAG_LEN
     }
 
     pub fn finish(self) -> io::Result<W> {
@@ -177,7 +178,7 @@ impl<W: Write> Encrypting<W> {
     }
 }
 
-impl<W: Write> Write for Encrypting<W> {
+impl<W: Write> Write for EncryptingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.stream.write(bytes)
     }
@@ -187,7 +188,7 @@ impl<W: Write> Write for Encrypting<W> {
     }
 }
 
-impl<W: Write> fmt::Debug for Encrypting<W> {
+impl<W: Write> fmt::Debug for EncryptingWriter<W> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Encrypting").finish_non_exhaustive()
     }
@@ -195,12 +196,12 @@ impl<W: Write> fmt::Debug for Encrypting<W> {
 
 /// Counts the bytes written. The counter is shared, because the age stream owns this writer until
 /// it finishes.
-struct Counted<W> {
+struct CountingWriter<W> {
     target: W,
     written: Arc<AtomicU64>,
 }
 
-impl<W: Write> Write for Counted<W> {
+impl<W: Write> Write for CountingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let written = self.target.write(bytes)?;
         self.written.fetch_add(written as u64, Ordering::Relaxed);
@@ -238,18 +239,18 @@ impl From<DecryptError> for OpenError {
 
 /// A reader that decrypts a backup and yields only authenticated data. Truncation is detected only
 /// by reading to the end.
-pub struct Decrypting<R: Read>(StreamReader<BufReader<R>>);
+pub struct DecryptingReader<R: Read>(StreamReader<BufReader<R>>);
 
-impl<R: Read> Decrypting<R> {
+impl<R: Read> DecryptingReader<R> {
     pub fn start(identities: &Identities, source: R) -> Result<Self, OpenError> {
-        let decryptor = Decryptor::new_buffered(BufReader::with_capacity(BUFFER, source));
+        let decryptor = Decryptor::new_buffered(BufReader::with_capacity(BUFFER_LEN, source));
         let each = identities.0.iter().map(|identity| identity as &dyn age::Identity);
         let opened = decryptor.and_then(|decryptor| decryptor.decrypt(each));
         opened.map(Self).map_err(OpenError::from)
     }
 }
 
-impl<R: Read> Read for Decrypting<R> {
+impl<R: Read> Read for DecryptingReader<R> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "other errors are as the source gave them")]
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let damaged = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what);
@@ -261,7 +262,7 @@ impl<R: Read> Read for Decrypting<R> {
     }
 }
 
-impl<R: Read> fmt::Debug for Decrypting<R> {
+impl<R: Read> fmt::Debug for DecryptingReader<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Decrypting").finish_non_exhaustive()
     }
@@ -272,7 +273,7 @@ mod tests {
     use super::*;
 
     fn encrypted(to: &[Recipient], plaintext: &[u8]) -> Vec<u8> {
-        let mut encrypting = Encrypting::start(to, Vec::new()).unwrap();
+        let mut encrypting = EncryptingWriter::start(to, Vec::new()).unwrap();
         let length = encrypting.length(plaintext.len() as u64);
         encrypting.write_all(plaintext).unwrap();
         let file = encrypting.finish().unwrap();
@@ -283,13 +284,13 @@ mod tests {
     fn opened(identities: &Identities, file: &[u8]) -> Result<Vec<u8>, String> {
         let mut plaintext = Vec::new();
         let mut decrypting =
-            Decrypting::start(identities, file).map_err(|error| error.to_string())?;
+            DecryptingReader::start(identities, file).map_err(|error| error.to_string())?;
         decrypting.read_to_end(&mut plaintext).map_err(|error| error.to_string())?;
         Ok(plaintext)
     }
 
     #[test]
-    fn each_recipient_opens_it_and_nobody_else() {
+    fn only_recipients_can_decrypt() {
         let (ours, theirs) = (Identities::generate(), Identities::generate());
         let to = [ours.recipients(), theirs.recipients()].concat();
         for length in [0, 1, 65_535, 65_536, 65_537, 200_000] {
@@ -300,7 +301,7 @@ mod tests {
             let refused = opened(&Identities::generate(), &file).unwrap_err();
             assert!(refused.contains("other recipients"), "{refused}");
         }
-        assert!(Encrypting::start(&[], Vec::new()).is_err());
+        assert!(EncryptingWriter::start(&[], Vec::new()).is_err());
     }
 
     #[test]
@@ -352,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn identities_are_read_from_a_file_and_say_nothing() {
+    fn identities_parse_without_leaking_secrets() {
         let ours = Identities::generate();
         let file = ours.to_file();
         let again = Identities::parse(&format!("# created: today\r\n\n{}", *file)).unwrap();

@@ -4,7 +4,7 @@
 //! The format is `iv 12 or 16 | ciphertext | tag 16`, using AES-256-GCM with the KEK's ID in the
 //! AAD.
 
-use crate::{CryptographicFailure, Sealed, SecretBytes, cipher::gcm};
+use crate::{CryptographicFailure, GcmCiphertext, SecretBytes, cipher::gcm};
 
 const BYTES: &[u8; 32] = b"strongroom kek canary, version 1";
 
@@ -14,8 +14,8 @@ pub fn plaintext() -> SecretBytes {
 }
 
 /// Splits a canary into its IV and ciphertext. Returns `None` if the length is invalid.
-pub fn parse(canary: &[u8]) -> Option<Sealed> {
-    Sealed::of_length(BYTES.len(), canary)
+pub fn parse(canary: &[u8]) -> Option<GcmCiphertext> {
+    GcmCiphertext::from_bytes(BYTES.len(), canary)
 }
 
 /// Returns the canary's AAD: `label 0x00 | KEK ID`.
@@ -24,7 +24,7 @@ pub fn aad(kek: &[u8; 16]) -> Vec<u8> {
 }
 
 /// Returns whether the decrypted bytes equal the canary's known plaintext.
-pub fn is_right(opened: &SecretBytes) -> bool {
+pub fn matches_plaintext(opened: &SecretBytes) -> bool {
     opened.expose(|bytes| bytes == BYTES)
 }
 
@@ -33,5 +33,5 @@ pub fn is_right(opened: &SecretBytes) -> bool {
 pub fn check(kek: &SecretBytes, id: &[u8; 16], canary: &[u8]) -> Result<(), CryptographicFailure> {
     let canary = parse(canary).ok_or(CryptographicFailure)?;
     let opened = gcm::open_sealed(kek, &aad(id), &canary)?;
-    if is_right(&opened) { Ok(()) } else { Err(CryptographicFailure) }
+    if matches_plaintext(&opened) { Ok(()) } else { Err(CryptographicFailure) }
 }

@@ -9,8 +9,8 @@
 //! is safe for only `Algorithm::messages_max` messages per key version, and the calling code must
 //! enforce that.
 
-use crate::cipher::detached::TAG;
-pub(crate) use crate::cipher::suite::HEADER;
+use crate::cipher::detached::TAG_LEN;
+pub(crate) use crate::cipher::suite::HEADER_LEN;
 pub use crate::cipher::suite::Suite;
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
@@ -33,8 +33,8 @@ impl Header {
         split(ciphertext).map(|parts| parts.header)
     }
 
-    fn bytes(self) -> [u8; HEADER] {
-        let mut bytes = [0; HEADER];
+    fn bytes(self) -> [u8; HEADER_LEN] {
+        let mut bytes = [0; HEADER_LEN];
         bytes[0] = FORMAT;
         bytes[1] = self.suite as u8;
         bytes[2..18].copy_from_slice(&self.key);
@@ -63,7 +63,7 @@ pub fn decrypt(
     ciphertext: &[u8],
 ) -> Result<SecretBytes, CryptographicFailure> {
     let Parts { header, nonce, bytes, tag } = split(ciphertext)?;
-    let aad = authenticated(header, aad);
+    let aad = build_aad(header, aad);
     key.expose(|key| header.suite.open(key, nonce, &aad, bytes, tag))
 }
 
@@ -88,7 +88,7 @@ fn encrypt_with(
     let start = message.len();
     message.extend_from_slice(plaintext);
 
-    let aad = authenticated(header, aad);
+    let aad = build_aad(header, aad);
     let bytes = &mut message[start..];
     let tag = key
         .expose(|key| suite.seal(key, nonce, &aad, bytes))
@@ -105,26 +105,26 @@ struct Parts<'a> {
 }
 
 fn split(ciphertext: &[u8]) -> Result<Parts<'_>, CryptographicFailure> {
-    let (head, rest) = ciphertext.split_at_checked(HEADER).ok_or(CryptographicFailure)?;
+    let (head, rest) = ciphertext.split_at_checked(HEADER_LEN).ok_or(CryptographicFailure)?;
     if head[0] != FORMAT {
         return Err(CryptographicFailure);
     }
     let header = Header {
-        suite: Suite::of_number(head[1]).ok_or(CryptographicFailure)?,
+        suite: Suite::from_number(head[1]).ok_or(CryptographicFailure)?,
         key: head[2..18].try_into().expect("sixteen bytes"),
         version: u32::from_be_bytes(head[18..].try_into().expect("four bytes")),
     };
     let (nonce, rest) =
         rest.split_at_checked(header.suite.nonce_len()).ok_or(CryptographicFailure)?;
-    let length = rest.len().checked_sub(TAG).ok_or(CryptographicFailure)?;
+    let length = rest.len().checked_sub(TAG_LEN).ok_or(CryptographicFailure)?;
     let (bytes, tag) = rest.split_at(length);
     Ok(Parts { header, nonce, bytes, tag })
 }
 
 /// Builds the full AAD: `label 0x00 | header | u64 length of the caller's AAD | the caller's AAD`.
-fn authenticated(header: Header, aad: &[u8]) -> Vec<u8> {
+fn build_aad(header: Header, aad: &[u8]) -> Vec<u8> {
     let label = b"strongroom.envelope.v1\0";
-    let mut bytes = Vec::with_capacity(label.len() + HEADER + 8 + aad.len());
+    let mut bytes = Vec::with_capacity(label.len() + HEADER_LEN + 8 + aad.len());
     bytes.extend_from_slice(label);
     bytes.extend_from_slice(&header.bytes());
     bytes.extend_from_slice(&(aad.len() as u64).to_be_bytes());
@@ -183,7 +183,7 @@ mod tests {
         let mut suites = 0;
         for algorithm in model_types::Algorithm::ALL {
             let Some(number) = algorithm.material().suite else { continue };
-            let suite = Suite::of_number(number).unwrap();
+            let suite = Suite::from_number(number).unwrap();
             assert_eq!((suite as u8, suite.key_len()), (number, algorithm.material().bytes.into()));
             let key = key(suite);
             let again = || encrypt(header(suite), &key, b"aad", b"plain").unwrap();

@@ -30,10 +30,10 @@ use std::sync::OnceLock;
 use aws_lc_rs::hmac;
 use model_types::{Algorithm, Encoding, Family, Scheme};
 
-use self::common::{DAMAGED, row, secret};
+use self::common::{DAMAGED, lookup, secret};
 pub(crate) use self::identifier::identifier;
-pub use self::public::{PublicKey, spki_of_pem};
-pub use self::signing_input::Signed;
+pub use self::public::{PublicKey, spki_from_pem};
+pub use self::signing_input::SigningInput;
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
 /// A symmetric or private key.
@@ -44,20 +44,20 @@ use crate::{CryptoError, CryptographicFailure, SecretBytes};
 pub struct Key {
     algorithm: Algorithm,
     stored: SecretBytes,
-    expanded: OnceLock<Option<Expanded>>,
+    expanded: OnceLock<Option<ParsedKey>>,
 }
 
 /// A key parsed for its cryptographic library. The variants are boxed, because most cached keys are
 /// never parsed.
-enum Expanded {
+enum ParsedKey {
     Hmac(Box<hmac::Key>),
-    Rsa(Box<rsa::Private>),
-    Ecdsa(Box<ecdsa::Private>),
-    Ed25519(Box<ed25519::Private>),
-    Agreement(Box<agreement::Private>),
-    MlDsa(Box<mldsa::Private>),
-    MlKem(Box<mlkem::Private>),
-    XWing(Box<xwing::Private>),
+    Rsa(Box<rsa::RsaKey>),
+    Ecdsa(Box<ecdsa::EcdsaKey>),
+    Ed25519(Box<ed25519::Ed25519Key>),
+    Agreement(Box<agreement::AgreementKey>),
+    MlDsa(Box<mldsa::MlDsaKey>),
+    MlKem(Box<mlkem::MlKemKey>),
+    XWing(Box<xwing::XWingKey>),
 }
 
 impl Key {
@@ -69,7 +69,7 @@ impl Key {
 
     /// Generates a key. RSA can take seconds, so call this only where blocking is allowed.
     pub fn generate(algorithm: Algorithm) -> Result<Self, CryptoError> {
-        let stored = match (algorithm.family(), ecdsa::Curve::of(algorithm)) {
+        let stored = match (algorithm.family(), ecdsa::Curve::for_algorithm(algorithm)) {
             (Family::Rsa, _) => rsa::generate(algorithm),
             (_, Some(curve)) => curve.generate(),
             (_, None) => Some(SecretBytes::random(algorithm.material().bytes.into())?),
@@ -91,14 +91,14 @@ impl Key {
 
     pub fn public(&self) -> Result<PublicKey, CryptoError> {
         let raw = match self.expanded(self.algorithm.has_public_key(), "have a public key")? {
-            Expanded::Rsa(key) => key.public(),
-            Expanded::Ecdsa(key) => key.public(),
-            Expanded::Ed25519(key) => key.public(),
-            Expanded::Agreement(key) => key.public(),
-            Expanded::MlDsa(key) => key.public(),
-            Expanded::MlKem(key) => key.public(),
-            Expanded::XWing(key) => key.public(),
-            Expanded::Hmac(_) => return Err(DAMAGED),
+            ParsedKey::Rsa(key) => key.public(),
+            ParsedKey::Ecdsa(key) => key.public(),
+            ParsedKey::Ed25519(key) => key.public(),
+            ParsedKey::Agreement(key) => key.public(),
+            ParsedKey::MlDsa(key) => key.public(),
+            ParsedKey::MlKem(key) => key.public(),
+            ParsedKey::XWing(key) => key.public(),
+            ParsedKey::Hmac(_) => return Err(DAMAGED),
         };
         Ok(PublicKey::new(self.algorithm, raw.to_vec()))
     }
@@ -107,27 +107,27 @@ impl Key {
     pub fn sign(
         &self,
         scheme: Scheme,
-        signed: Signed<'_>,
+        signed: SigningInput<'_>,
         context: &[u8],
         encoding: Encoding,
     ) -> Result<Vec<u8>, CryptoError> {
-        let fits = signed.fits(self.algorithm, scheme, context);
+        let fits = signed.is_supported(self.algorithm, scheme, context);
         let signature = match self.expanded(fits, "sign this input with this scheme")? {
-            Expanded::Rsa(key) => key.sign(scheme, signed),
-            Expanded::Ecdsa(key) => key.sign(scheme, signed, encoding),
-            Expanded::Ed25519(key) => key.sign(scheme, signed, context),
-            Expanded::MlDsa(key) => key.sign(&self.stored, signed, context),
-            Expanded::Hmac(_)
-            | Expanded::Agreement(_)
-            | Expanded::MlKem(_)
-            | Expanded::XWing(_) => None,
+            ParsedKey::Rsa(key) => key.sign(scheme, signed),
+            ParsedKey::Ecdsa(key) => key.sign(scheme, signed, encoding),
+            ParsedKey::Ed25519(key) => key.sign(scheme, signed, context),
+            ParsedKey::MlDsa(key) => key.sign(&self.stored, signed, context),
+            ParsedKey::Hmac(_)
+            | ParsedKey::Agreement(_)
+            | ParsedKey::MlKem(_)
+            | ParsedKey::XWing(_) => None,
         };
         signature.ok_or(CryptoError::Library("sign"))
     }
 
     pub fn mac(&self, message: &[u8]) -> Result<Vec<u8>, CryptoError> {
         let is_hmac = self.algorithm.family() == Family::Hmac;
-        let Expanded::Hmac(key) = self.expanded(is_hmac, "make a MAC")? else {
+        let ParsedKey::Hmac(key) = self.expanded(is_hmac, "make a MAC")? else {
             return Err(DAMAGED);
         };
         Ok(hmac::sign(key, message).as_ref().to_vec())
@@ -136,7 +136,7 @@ impl Key {
     /// Verifies a MAC in constant time. Truncated MACs are rejected.
     #[must_use]
     pub fn verify_mac(&self, message: &[u8], mac: &[u8]) -> bool {
-        matches!(self.expand(), Some(Expanded::Hmac(key)) if hmac::verify(key, message, mac).is_ok())
+        matches!(self.expand(), Some(ParsedKey::Hmac(key)) if hmac::verify(key, message, mac).is_ok())
     }
 
     pub fn decrypt_oaep(
@@ -144,13 +144,13 @@ impl Key {
         scheme: Scheme,
         ciphertext: &[u8],
     ) -> Result<SecretBytes, CryptographicFailure> {
-        let Some(Expanded::Rsa(key)) = self.expand() else { return Err(CryptographicFailure) };
+        let Some(ParsedKey::Rsa(key)) = self.expand() else { return Err(CryptographicFailure) };
         key.decrypt(&self.stored, scheme, ciphertext).ok_or(CryptographicFailure)
     }
 
     /// Computes the ECDH shared secret with a raw or SPKI DER public key. No KDF is applied.
     pub fn agree(&self, peer: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
-        let Some(Expanded::Agreement(key)) = self.expand() else {
+        let Some(ParsedKey::Agreement(key)) = self.expand() else {
             return Err(CryptographicFailure);
         };
         let unpacked = PublicKey::from_spki(self.algorithm, peer);
@@ -161,14 +161,14 @@ impl Key {
     /// the right length yields an unrelated secret.
     pub fn decapsulate(&self, ciphertext: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
         let shared = match self.expand().ok_or(CryptographicFailure)? {
-            Expanded::MlKem(key) => key.decapsulate(ciphertext),
-            Expanded::XWing(key) => key.decapsulate(ciphertext),
-            Expanded::Hmac(_)
-            | Expanded::Rsa(_)
-            | Expanded::Ecdsa(_)
-            | Expanded::Ed25519(_)
-            | Expanded::Agreement(_)
-            | Expanded::MlDsa(_) => None,
+            ParsedKey::MlKem(key) => key.decapsulate(ciphertext),
+            ParsedKey::XWing(key) => key.decapsulate(ciphertext),
+            ParsedKey::Hmac(_)
+            | ParsedKey::Rsa(_)
+            | ParsedKey::Ecdsa(_)
+            | ParsedKey::Ed25519(_)
+            | ParsedKey::Agreement(_)
+            | ParsedKey::MlDsa(_) => None,
         };
         shared.ok_or(CryptographicFailure)
     }
@@ -185,15 +185,19 @@ impl Key {
     }
 
     /// Returns the parsed key, with distinct errors for an unsupported operation and a corrupt key.
-    fn expanded(&self, supported: bool, operation: &'static str) -> Result<&Expanded, CryptoError> {
+    fn expanded(
+        &self,
+        supported: bool,
+        operation: &'static str,
+    ) -> Result<&ParsedKey, CryptoError> {
         if !supported {
             return Err(CryptoError::Unsupported { algorithm: self.algorithm, operation });
         }
         self.expand().ok_or(DAMAGED)
     }
 
-    fn expand(&self) -> Option<&Expanded> {
-        let expand = || self.stored.expose(|stored| Expanded::new(self.algorithm, stored));
+    fn expand(&self) -> Option<&ParsedKey> {
+        let expand = || self.stored.expose(|stored| ParsedKey::new(self.algorithm, stored));
         self.expanded.get_or_init(expand).as_ref()
     }
 }
@@ -204,20 +208,22 @@ impl fmt::Debug for Key {
     }
 }
 
-impl Expanded {
+impl ParsedKey {
     fn new(algorithm: Algorithm, stored: &[u8]) -> Option<Self> {
         Some(match algorithm.family() {
             Family::Aead | Family::KeyWrap => return None,
             Family::Hmac => Self::Hmac(symmetric::hmac_key(algorithm, stored)?.into()),
-            Family::Rsa => Self::Rsa(rsa::Private::new(algorithm, stored)?.into()),
-            Family::Ecdsa => Self::Ecdsa(ecdsa::Private::new(algorithm, stored)?.into()),
-            Family::EdDsa => Self::Ed25519(ed25519::Private::new(stored)?.into()),
-            Family::Ecdh => Self::Agreement(agreement::Private::new(algorithm, stored)?.into()),
-            Family::MlDsa => Self::MlDsa(mldsa::Private::new(algorithm, stored)?.into()),
-            Family::Kem if algorithm == Algorithm::XWing => {
-                Self::XWing(xwing::Private::new(stored)?.into())
+            Family::Rsa => Self::Rsa(rsa::RsaKey::new(algorithm, stored)?.into()),
+            Family::Ecdsa => Self::Ecdsa(ecdsa::EcdsaKey::new(algorithm, stored)?.into()),
+            Family::EdDsa => Self::Ed25519(ed25519::Ed25519Key::new(stored)?.into()),
+            Family::Ecdh => {
+                Self::Agreement(agreement::AgreementKey::new(algorithm, stored)?.into())
             }
-            Family::Kem => Self::MlKem(mlkem::Private::new(algorithm, stored)?.into()),
+            Family::MlDsa => Self::MlDsa(mldsa::MlDsaKey::new(algorithm, stored)?.into()),
+            Family::Kem if algorithm == Algorithm::XWing => {
+                Self::XWing(xwing::XWingKey::new(stored)?.into())
+            }
+            Family::Kem => Self::MlKem(mlkem::MlKemKey::new(algorithm, stored)?.into()),
         })
     }
 }

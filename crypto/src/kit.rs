@@ -15,12 +15,12 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use crate::kit::shamir::{self, Point};
+use self::shamir::Point;
 use crate::share::{self as kek_share, PrivateKey};
 use crate::{CryptoError, CryptographicFailure, SecretBytes, canary, cipher::gcm};
-use share::SECRET;
+use share::SECRET_LEN;
 
-pub use label::{KitError, Label, SHARES_MAX};
+pub use label::{KitError, KitLabel, SHARES_MAX};
 pub use share::KitShare;
 
 /// The maximum length of a recovery kit's name, in bytes.
@@ -28,12 +28,12 @@ pub const NAME_MAX: usize = 64;
 
 /// The complete private key of a recovery kit, held in memory.
 #[derive(Debug)]
-pub struct KitPrivate {
+pub struct KitPrivateKey {
     id: [u8; 16],
     key: PrivateKey,
 }
 
-impl KitPrivate {
+impl KitPrivateKey {
     pub fn generate() -> Result<Self, CryptoError> {
         let mut id = [0; 16];
         crate::random(&mut id)?;
@@ -65,8 +65,8 @@ impl KitPrivate {
             let (got, max) = (shares.into(), SHARES_MAX.into());
             return Err(CryptoError::TooLong { what: "the kit (in shares)", got, max });
         }
-        let label = Label { id: self.id, name: name.to_owned(), threshold, shares };
-        let secret = SecretBytes::random(SECRET)?;
+        let label = KitLabel { id: self.id, name: name.to_owned(), threshold, shares };
+        let secret = SecretBytes::random(SECRET_LEN)?;
         let sealed = gcm::seal(&secret, &label.aad(), self.key.pkcs8())?;
         let points = shamir::split(&secret, threshold, shares)?;
         let share = |point| KitShare { label: label.clone(), point, sealed: sealed.clone() };
@@ -85,7 +85,7 @@ impl KitPrivate {
             if let Some(other) = distinct.insert(share.point.x, share)
                 && !other.point.y.ct_eq(&share.point.y)
             {
-                return Err(KitError::Contradiction(share.point.x));
+                return Err(KitError::ConflictingShares(share.point.x));
             }
         }
         let needed = first.label.threshold;
@@ -97,21 +97,21 @@ impl KitPrivate {
             distinct.values().take(needed.into()).map(|share| &share.point).collect();
         let secret = shamir::combine(&chosen);
         let pkcs8 = gcm::open(&secret, &first.label.aad(), &first.sealed)
-            .map_err(|CryptographicFailure| KitError::DoesNotOpen)?;
+            .map_err(|CryptographicFailure| KitError::DecryptionFailed)?;
         Ok(Self { id: first.label.id, key: PrivateKey::from_pkcs8(pkcs8)? })
     }
 
     /// Unwraps a KEK that was wrapped to this kit, and rewraps it to an HSM's enrolment key. The
     /// plaintext KEK is briefly in memory and then zeroized.
     pub fn rewrap(&self, escrowed: &[u8], recipient: &[u8]) -> Result<Vec<u8>, KitError> {
-        let kek = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::Foreign)?;
+        let kek = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::WrongKit)?;
         Ok(kek_share::wrap(recipient, &kek)?)
     }
 
     /// Checks, for a recovery drill, that this kit can unwrap the KEK and that the KEK decrypts its
     /// canary ciphertext.
     pub fn check(&self, escrowed: &[u8], kek: &[u8; 16], canary: &[u8]) -> Result<(), KitError> {
-        let opened = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::Foreign)?;
-        canary::check(&opened, kek, canary).map_err(|CryptographicFailure| KitError::Foreign)
+        let opened = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::WrongKit)?;
+        canary::check(&opened, kek, canary).map_err(|CryptographicFailure| KitError::WrongKit)
     }
 }

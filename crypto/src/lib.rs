@@ -26,10 +26,10 @@ pub mod tag;
 pub mod wrapped;
 pub mod x509;
 
-pub use cipher::gcm::{Aes256Gcm16, Sealed};
+pub use cipher::gcm::{Aes256Gcm16, GcmCiphertext};
 pub use digest::sha256;
 pub use envelope::{Header, Suite, decrypt, encrypt};
-pub use locked_memory::Vault;
+pub use locked_memory::LockedMemory;
 pub use random::random;
 pub use secret::SecretBytes;
 

@@ -14,11 +14,11 @@ use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mlock, mmap_anonymous, mu
 use zeroize::Zeroize;
 
 /// The allocation unit, large enough for any generated symmetric or HMAC key.
-const BLOCK: usize = 64;
+const BLOCK_LEN: usize = 64;
 
 /// A fixed-size pool of locked memory for secrets.
 #[derive(Debug)]
-pub struct Vault {
+pub struct LockedMemory {
     memory: NonNull<u8>,
     blocks: Mutex<Blocks>,
 }
@@ -33,20 +33,20 @@ struct Blocks {
 
 /// A secret in locked memory. Dropping it zeroizes and frees its blocks.
 #[derive(Debug)]
-pub(crate) struct Kept {
-    vault: Arc<Vault>,
+pub(crate) struct LockedBytes {
+    vault: Arc<LockedMemory>,
     first: usize,
     length: usize,
 }
 
-// SAFETY: the mapping lives as long as the `Vault`. Each block is accessed only through the `Kept`
+// SAFETY: the mapping lives as long as the `LockedMemory`. Each block is accessed only through the `LockedBytes`
 // that owns it, which writes to it only on creation and drop.
-unsafe impl Send for Vault {}
+unsafe impl Send for LockedMemory {}
 // SAFETY: each block has a single owner and is read-only while shared, and a mutex guards the
 // allocation table.
-unsafe impl Sync for Vault {}
+unsafe impl Sync for LockedMemory {}
 
-impl Vault {
+impl LockedMemory {
     /// Maps and locks memory for `secrets` secrets of up to 64 bytes each, and for at least one.
     ///
     /// # Errors
@@ -57,7 +57,8 @@ impl Vault {
         let (protection, flags) = (ProtFlags::READ | ProtFlags::WRITE, MapFlags::PRIVATE);
         // SAFETY: a new anonymous mapping at a kernel-chosen address cannot overlap existing
         // memory.
-        let mapped = unsafe { mmap_anonymous(ptr::null_mut(), blocks * BLOCK, protection, flags) }?;
+        let mapped =
+            unsafe { mmap_anonymous(ptr::null_mut(), blocks * BLOCK_LEN, protection, flags) }?;
         let memory = NonNull::new(mapped.cast()).ok_or(io::ErrorKind::OutOfMemory)?;
         let blocks = Blocks { taken: vec![false; blocks], next: 0 };
         // Construct the value first, so that `Drop` unmaps the memory if locking fails.
@@ -79,9 +80,9 @@ impl Vault {
     }
 
     /// Copies `bytes` into locked memory. Returns `None` if there is no room.
-    pub(crate) fn keep(self: &Arc<Self>, bytes: &[u8]) -> Option<Kept> {
-        let first = self.blocks().take(bytes.len().div_ceil(BLOCK).max(1))?;
-        let kept = Kept { vault: Arc::clone(self), first, length: bytes.len() };
+    pub(crate) fn store(self: &Arc<Self>, bytes: &[u8]) -> Option<LockedBytes> {
+        let first = self.blocks().take(bytes.len().div_ceil(BLOCK_LEN).max(1))?;
+        let kept = LockedBytes { vault: Arc::clone(self), first, length: bytes.len() };
         // SAFETY: the newly allocated blocks are exclusively owned, are large enough, and cannot
         // overlap `bytes`.
         unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), kept.start(), bytes.len()) };
@@ -89,7 +90,7 @@ impl Vault {
     }
 
     fn mapping(&self) -> (*mut c_void, usize) {
-        (self.memory.as_ptr().cast(), self.blocks().taken.len() * BLOCK)
+        (self.memory.as_ptr().cast(), self.blocks().taken.len() * BLOCK_LEN)
     }
 
     fn blocks(&self) -> MutexGuard<'_, Blocks> {
@@ -99,7 +100,7 @@ impl Vault {
     }
 }
 
-impl Drop for Vault {
+impl Drop for LockedMemory {
     fn drop(&mut self) {
         let (start, length) = self.mapping();
         // SAFETY: every stored secret holds an `Arc` to this value, so none is left. Unmapping also
@@ -121,10 +122,10 @@ impl Blocks {
     }
 }
 
-impl Kept {
+impl LockedBytes {
     fn start(&self) -> *mut u8 {
         // SAFETY: the allocator returns only block indexes within the mapping.
-        unsafe { self.vault.memory.as_ptr().add(self.first * BLOCK) }
+        unsafe { self.vault.memory.as_ptr().add(self.first * BLOCK_LEN) }
     }
 
     pub(crate) fn bytes(&self) -> &[u8] {
@@ -133,12 +134,12 @@ impl Kept {
     }
 }
 
-impl Drop for Kept {
+impl Drop for LockedBytes {
     fn drop(&mut self) {
         // SAFETY: this value owns the bytes exclusively, and `&mut self` guarantees that no borrow
         // remains.
         unsafe { std::slice::from_raw_parts_mut(self.start(), self.length) }.zeroize();
-        let count = self.length.div_ceil(BLOCK).max(1);
+        let count = self.length.div_ceil(BLOCK_LEN).max(1);
         self.vault.blocks().taken[self.first..self.first + count].fill(false);
     }
 }
@@ -148,19 +149,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_leaves_is_wiped_and_its_room_is_used_again() {
-        let vault = Vault::new(4).unwrap();
-        let one = vault.keep(&[1; 32]).unwrap();
-        let two = vault.keep(&[2; 100]).unwrap();
+    fn freed_blocks_are_zeroized_and_reused() {
+        let vault = LockedMemory::new(4).unwrap();
+        let one = vault.store(&[1; 32]).unwrap();
+        let two = vault.store(&[2; 100]).unwrap();
         assert_eq!((one.bytes(), two.bytes()), (&[1; 32][..], &[2; 100][..]));
-        assert!(vault.keep(&[3; 65]).is_none(), "one block is left");
-        let three = vault.keep(&[3; 64]).unwrap();
-        assert!(vault.keep(&[]).is_none(), "even nothing takes a block");
+        assert!(vault.store(&[3; 65]).is_none(), "one block is left");
+        let three = vault.store(&[3; 64]).unwrap();
+        assert!(vault.store(&[]).is_none(), "even nothing takes a block");
         let start = two.start();
         drop(two);
         // SAFETY: the mapping is still alive, and the freed blocks have not been reallocated.
         assert_eq!(unsafe { std::slice::from_raw_parts(start, 100) }, [0; 100]);
-        let four = vault.keep(&[4; 128]).unwrap();
+        let four = vault.store(&[4; 128]).unwrap();
         assert_eq!(
             (one.bytes(), three.bytes(), four.bytes()[127]),
             (&[1; 32][..], &[3; 64][..], 4)
@@ -169,8 +170,8 @@ mod tests {
 
     #[test]
     fn it_is_locked_and_not_dumped() {
-        let vault = Vault::new(1 << 14).unwrap();
-        let kept = vault.keep(b"a secret").unwrap();
+        let vault = LockedMemory::new(1 << 14).unwrap();
+        let kept = vault.store(b"a secret").unwrap();
         let address = kept.start().expose_provenance();
         let maps = std::fs::read_to_string("/proc/self/smaps").unwrap();
         let holds = |line: &str| {

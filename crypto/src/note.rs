@@ -28,14 +28,14 @@ impl LogSigner {
     /// Returns the verifier key in the signed-note format, `name+id+key`.
     pub fn vkey(&self, origin: &str) -> String {
         let public = self.0.verifying_key();
-        let id = hex::encode(Verifier::of_log(origin, public).id);
+        let id = hex::encode(Verifier::for_log(origin, public).id);
         format!("{origin}+{id}+{}", STANDARD.encode([&[ED25519][..], public.as_bytes()].concat()))
     }
 
     /// Signs a checkpoint and returns the signature line to append to it.
     pub fn sign(&self, checkpoint: &Checkpoint) -> String {
         let signature = self.0.sign(checkpoint.to_string().as_bytes());
-        Verifier::of_log(&checkpoint.origin, self.0.verifying_key()).line(&signature.to_bytes())
+        Verifier::for_log(&checkpoint.origin, self.0.verifying_key()).line(&signature.to_bytes())
     }
 }
 
@@ -68,7 +68,7 @@ impl Verifier {
 
     fn parse_any(vkey: &str) -> Option<Self> {
         let (name, rest) = vkey.split_once('+').filter(|(name, _)| merkle_log::is_name(name))?;
-        let (said, typed) = rest.split_once('+')?;
+        let (stated_id, typed) = rest.split_once('+')?;
         let typed = STANDARD.decode(typed).ok()?;
         let key = match typed.split_first()? {
             (&ED25519, key) => PublicKey::Log(key.try_into().ok()?),
@@ -79,10 +79,10 @@ impl Verifier {
             _ => return None,
         };
         let id = key_id(name, &typed);
-        (hex::encode(id) == said).then(|| Self { name: name.to_owned(), id, key })
+        (hex::encode(id) == stated_id).then(|| Self { name: name.to_owned(), id, key })
     }
 
-    fn of_log(name: &str, key: VerifyingKey) -> Self {
+    fn for_log(name: &str, key: VerifyingKey) -> Self {
         let id = key_id(name, &[&[ED25519][..], key.as_bytes()].concat());
         Self { name: name.to_owned(), id, key: PublicKey::Log(key) }
     }
@@ -92,7 +92,7 @@ impl Verifier {
     }
 
     /// Creates the verifier for a cluster member. `spki` is the member's public identity key.
-    pub fn of_member(origin: &str, node: u64, spki: &[u8]) -> Self {
+    pub fn for_member(origin: &str, node: u64, spki: &[u8]) -> Self {
         let point = spki[spki.len().saturating_sub(POINT_BYTES)..].to_vec();
         Self {
             name: format!("{origin}/node/{node}"),
@@ -151,7 +151,7 @@ impl Verifier {
 
     /// Returns the signature from the first line that names this key, if it is valid for `text`.
     /// Other keys' lines are ignored.
-    pub fn signature_among(&self, lines: &str, text: &str) -> Option<Vec<u8>> {
+    pub fn find_signature(&self, lines: &str, text: &str) -> Option<Vec<u8>> {
         let prefix = format!("\u{2014} {} ", self.name);
         let mut named =
             lines.lines().filter_map(|line| STANDARD.decode(line.strip_prefix(&prefix)?).ok());
@@ -161,7 +161,7 @@ impl Verifier {
 
     pub fn has_signed(&self, note: &str) -> bool {
         note.rfind("\n\n")
-            .and_then(|end| self.signature_among(&note[end..], &note[..=end]))
+            .and_then(|end| self.find_signature(&note[end..], &note[..=end]))
             .is_some()
     }
 }

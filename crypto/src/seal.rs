@@ -17,11 +17,11 @@ use zeroize::Zeroizing;
 use crate::key::{Key, PublicKey};
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
-const X25519: usize = 32;
+const X25519_KEY_LEN: usize = 32;
 const MALFORMED: CryptoError = CryptoError::Malformed("the public key of the recipient");
 
 /// A post-quantum KEM, whose shared secret goes directly into the HPKE key schedule.
-struct PostQuantum {
+struct PostQuantumKem {
     algorithm: Algorithm,
     /// The KEM's ID in the HPKE registry.
     id: u16,
@@ -30,11 +30,11 @@ struct PostQuantum {
 }
 
 #[rustfmt::skip]
-const POST_QUANTUM: [PostQuantum; 4] = [
-    PostQuantum { algorithm: Algorithm::MlKem512,  id: 0x0040, public_bytes:  800, encapsulated_bytes:  768 },
-    PostQuantum { algorithm: Algorithm::MlKem768,  id: 0x0041, public_bytes: 1184, encapsulated_bytes: 1088 },
-    PostQuantum { algorithm: Algorithm::MlKem1024, id: 0x0042, public_bytes: 1568, encapsulated_bytes: 1568 },
-    PostQuantum { algorithm: Algorithm::XWing,     id: 0x647a, public_bytes: 1216, encapsulated_bytes: 1120 },
+const POST_QUANTUM: [PostQuantumKem; 4] = [
+    PostQuantumKem { algorithm: Algorithm::MlKem512,  id: 0x0040, public_bytes:  800, encapsulated_bytes:  768 },
+    PostQuantumKem { algorithm: Algorithm::MlKem768,  id: 0x0041, public_bytes: 1184, encapsulated_bytes: 1088 },
+    PostQuantumKem { algorithm: Algorithm::MlKem1024, id: 0x0042, public_bytes: 1568, encapsulated_bytes: 1568 },
+    PostQuantumKem { algorithm: Algorithm::XWing,     id: 0x647a, public_bytes: 1216, encapsulated_bytes: 1120 },
 ];
 
 /// The X25519 key pair of an HPKE recipient.
@@ -84,7 +84,7 @@ impl std::fmt::Debug for Recipient {
 /// Infers a recipient's algorithm from the length of its raw public key.
 pub fn recipient_algorithm(length: usize) -> Option<Algorithm> {
     let kem = POST_QUANTUM.iter().find(|kem| kem.public_bytes == length);
-    kem.map(|kem| kem.algorithm).or((length == X25519).then_some(Algorithm::X25519))
+    kem.map(|kem| kem.algorithm).or((length == X25519_KEY_LEN).then_some(Algorithm::X25519))
 }
 
 /// Encrypts to a raw public key. `info` binds the message to a context and must match on
@@ -127,7 +127,8 @@ fn open_x25519(
     info: &[u8],
     sealed: &[u8],
 ) -> Result<SecretBytes, CryptographicFailure> {
-    let (encapsulated, ciphertext) = sealed.split_at_checked(X25519).ok_or(CryptographicFailure)?;
+    let (encapsulated, ciphertext) =
+        sealed.split_at_checked(X25519_KEY_LEN).ok_or(CryptographicFailure)?;
     let private = private
         .expose(<X25519HkdfSha256 as Kem>::PrivateKey::from_bytes)
         .map_err(|_| CryptographicFailure)?;
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_of_recipient_is_told_by_its_length_and_opens() {
+    fn recipient_algorithm_is_inferred_from_key_length() {
         for algorithm in POST_QUANTUM.iter().map(|kem| kem.algorithm).chain([Algorithm::X25519]) {
             let key = Key::generate(algorithm).unwrap();
             let public = key.public().unwrap();
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_public_key_is_refused() {
+    fn invalid_public_key_is_rejected() {
         for length in [0, 31, 33, 65, 1185] {
             assert_eq!(recipient_algorithm(length), None);
             assert_eq!(seal(&vec![9; length], b"", b"secret"), Err(MALFORMED));
@@ -208,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn what_python_s_cryptography_sealed_opens() {
+    fn opens_ciphertext_from_python_cryptography() {
         let key = Key::new(Algorithm::X25519, SecretBytes::from_zeroizing(vec![0x42; 32].into()));
         let sealed = "9a2c101cafdffe3e8d19d2487fe5bbdb8bbbe0b0ac6a4f365cd7d48da1797d1c\
             f56162a8ad9e1175fabd47502c5d7594db9ccb524035e1817f6065e5";

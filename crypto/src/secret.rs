@@ -6,9 +6,9 @@ use std::sync::Arc;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use crate::locked_memory::{Kept, Vault};
+use crate::locked_memory::{LockedBytes, LockedMemory};
 
-/// Secret bytes that are zeroized on drop. They live on the heap or in locked memory ([`Vault`]),
+/// Secret bytes that are zeroized on drop. They live on the heap or in locked memory ([`LockedMemory`]),
 /// so moves leave no copies.
 ///
 /// The type deliberately lacks `Clone`, `PartialEq`, `Serialize` and `Deref`. Only `expose` reads
@@ -22,7 +22,7 @@ pub struct SecretBytes(Memory);
 
 enum Memory {
     Heap(Zeroizing<Vec<u8>>),
-    Locked(Kept),
+    Locked(LockedBytes),
 }
 
 impl SecretBytes {
@@ -48,8 +48,8 @@ impl SecretBytes {
     }
 
     /// Moves the secret into locked memory. Returns it unchanged as `Err` if there is no room.
-    pub fn lock_in(self, vault: &Arc<Vault>) -> Result<Self, Self> {
-        match vault.keep(self.bytes()) {
+    pub fn lock_in(self, vault: &Arc<LockedMemory>) -> Result<Self, Self> {
+        match vault.store(self.bytes()) {
             Some(kept) => Ok(Self(Memory::Locked(kept))),
             None => Err(self),
         }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_secret_says_nothing_and_compares() {
+    fn secret_is_redacted_and_comparable() {
         let ours = SecretBytes::random(32).unwrap();
         let theirs = SecretBytes::random(32).unwrap();
         assert_eq!(format!("{ours:?}"), "SecretBytes(..)");
@@ -105,8 +105,8 @@ mod tests {
     }
 
     #[test]
-    fn a_secret_in_a_vault_is_the_same_secret() {
-        let vault = Vault::new(1).unwrap();
+    fn locking_preserves_the_bytes() {
+        let vault = LockedMemory::new(1).unwrap();
         let secret = SecretBytes::from_zeroizing(b"key".to_vec().into());
         let locked = secret.lock_in(&vault).unwrap();
         assert_eq!((locked.len(), locked.expose(<[u8]>::to_vec)), (3, b"key".to_vec()));
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filler_may_refuse() {
+    fn fill_propagates_errors() {
         assert_eq!(SecretBytes::fill(4, |_| Err::<(), _>("no")).unwrap_err(), "no");
     }
 }

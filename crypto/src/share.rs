@@ -27,25 +27,25 @@ const BITS_MIN: usize = 3072;
 
 /// The hash used for RSA-OAEP and MGF1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hash {
+pub enum OaepHash {
     Sha1,
     Sha256,
 }
 
 /// Encodes a wrapped KEK from its OAEP hash and ciphertext.
-pub fn assemble(hash: Hash, ciphertext: &[u8]) -> Vec<u8> {
+pub fn assemble(hash: OaepHash, ciphertext: &[u8]) -> Vec<u8> {
     let byte = match hash {
-        Hash::Sha1 => 1,
-        Hash::Sha256 => 2,
+        OaepHash::Sha1 => 1,
+        OaepHash::Sha256 => 2,
     };
     [&[byte], ciphertext].concat()
 }
 
 /// Splits a wrapped KEK into its OAEP hash and ciphertext.
-pub fn parse(share: &[u8]) -> Result<(Hash, &[u8]), CryptoError> {
+pub fn parse(share: &[u8]) -> Result<(OaepHash, &[u8]), CryptoError> {
     let hash = match share.first() {
-        Some(1) => Hash::Sha1,
-        Some(2) => Hash::Sha256,
+        Some(1) => OaepHash::Sha1,
+        Some(2) => OaepHash::Sha256,
         Some(_) => return Err(CryptoError::Malformed("a share that names an unknown hash")),
         None => return Err(CryptoError::Malformed("an empty share")),
     };
@@ -55,11 +55,15 @@ pub fn parse(share: &[u8]) -> Result<(Hash, &[u8]), CryptoError> {
 /// Wraps a KEK to an RSA `SubjectPublicKeyInfo` of at least 3072 bits. Uses OAEP with SHA-1, which
 /// every recipient supports.
 pub fn wrap(recipient: &[u8], kek: &SecretBytes) -> Result<Vec<u8>, CryptoError> {
-    wrap_with(Hash::Sha1, recipient, kek)
+    wrap_with(OaepHash::Sha1, recipient, kek)
 }
 
 /// Like [`wrap`], but with an OAEP hash that the recipient is known to support.
-pub fn wrap_with(hash: Hash, recipient: &[u8], kek: &SecretBytes) -> Result<Vec<u8>, CryptoError> {
+pub fn wrap_with(
+    hash: OaepHash,
+    recipient: &[u8],
+    kek: &SecretBytes,
+) -> Result<Vec<u8>, CryptoError> {
     let refused = || CryptoError::Malformed("the recipient's RSA key");
     let public = PublicEncryptingKey::from_der(recipient).map_err(|_| refused())?;
     if public.key_size_bits() < BITS_MIN {
@@ -73,10 +77,10 @@ pub fn wrap_with(hash: Hash, recipient: &[u8], kek: &SecretBytes) -> Result<Vec<
     Ok(assemble(hash, ciphertext))
 }
 
-fn algorithm(hash: Hash) -> &'static OaepAlgorithm {
+fn algorithm(hash: OaepHash) -> &'static OaepAlgorithm {
     match hash {
-        Hash::Sha1 => &OAEP_SHA1_MGF1SHA1,
-        Hash::Sha256 => &OAEP_SHA256_MGF1SHA256,
+        OaepHash::Sha1 => &OAEP_SHA1_MGF1SHA1,
+        OaepHash::Sha256 => &OAEP_SHA256_MGF1SHA256,
     }
 }
 
@@ -145,7 +149,7 @@ mod tests {
     fn a_share_opens_with_its_key_and_with_no_other() {
         let (ours, theirs) = (PrivateKey::generate().unwrap(), PrivateKey::generate().unwrap());
         let kek = SecretBytes::random(32).unwrap();
-        let better = wrap_with(Hash::Sha256, ours.public(), &kek).unwrap();
+        let better = wrap_with(OaepHash::Sha256, ours.public(), &kek).unwrap();
         assert!(ours.open(&better).unwrap().ct_eq(&kek));
         let share = wrap(ours.public(), &kek).unwrap();
         assert!(ours.open(&share).unwrap().ct_eq(&kek));

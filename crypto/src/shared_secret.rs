@@ -25,18 +25,18 @@ pub const UNTIL_REVOKED_MS: u64 = 253_370_764_800_000;
 /// The error for a shared secret shorter than [`LENGTH_MIN`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("the shared secret has {0} characters, at least {LENGTH_MIN} are needed")]
-pub struct TooShort(usize);
+pub struct SecretTooShort(usize);
 
 /// The secret with which auto-bootstrap nodes authenticate each other.
 pub struct SharedSecret(SecretBytes);
 
 impl SharedSecret {
     /// Parses the contents of a secret file, ignoring surrounding whitespace.
-    pub fn parse(text: &str) -> Result<Self, TooShort> {
+    pub fn parse(text: &str) -> Result<Self, SecretTooShort> {
         // Strip the byte-order mark that some editors add.
         let text = text.trim_start_matches('\u{feff}').trim();
         if text.len() < LENGTH_MIN {
-            return Err(TooShort(text.len()));
+            return Err(SecretTooShort(text.len()));
         }
         Ok(Self(SecretBytes::from_zeroizing(Zeroizing::new(text.as_bytes().to_vec()))))
     }
@@ -47,12 +47,12 @@ impl SharedSecret {
     }
 
     /// Derives the admission grant's signing key, which admits the expected members.
-    pub fn admitting(&self, lineage: &[u8; 16]) -> OperatorKey {
-        OperatorKey::from_seed(&self.admitting_seed(lineage))
+    pub fn grant_key(&self, lineage: &[u8; 16]) -> OperatorKey {
+        OperatorKey::from_seed(&self.grant_key_seed(lineage))
     }
 
     /// Derives the seed of the admission grant's key, which is embedded in the join token.
-    pub fn admitting_seed(&self, lineage: &[u8; 16]) -> Zeroizing<[u8; 32]> {
+    pub fn grant_key_seed(&self, lineage: &[u8; 16]) -> Zeroizing<[u8; 32]> {
         self.derive("admitting", lineage)
     }
 
@@ -98,7 +98,7 @@ mod tests {
     const TEXT: &str = "a-secret-of-thirty-two-characters";
 
     #[test]
-    fn what_it_becomes_depends_on_secret_purpose_and_lineage() {
+    fn derived_keys_depend_on_secret_purpose_and_lineage() {
         let secret = SharedSecret::parse(&format!("\u{feff}  {TEXT}\r\n")).unwrap();
         let same = SharedSecret::parse(TEXT).unwrap();
         let other = SharedSecret::parse(&TEXT.replace('a', "b")).unwrap();
@@ -107,7 +107,7 @@ mod tests {
         let keys = [
             secret.operator(&ours).public(),
             secret.operator(&theirs).public(),
-            secret.admitting(&ours).public(),
+            secret.grant_key(&ours).public(),
             other.operator(&ours).public(),
         ];
         let distinct: std::collections::BTreeSet<_> = keys.iter().collect();

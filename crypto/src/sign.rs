@@ -6,7 +6,7 @@ use std::fmt;
 use ed25519_dalek::pkcs8::spki::der::pem::LineEnding;
 use ed25519_dalek::pkcs8::{DecodePrivateKey, EncodePrivateKey};
 use ed25519_dalek::{Signer, SigningKey};
-use trust::signature::separated;
+use trust::signature::domain_separated;
 use zeroize::Zeroizing;
 
 use crate::CryptoError;
@@ -44,7 +44,7 @@ impl OperatorKey {
 
     /// Signs `message`, using `domain` for domain separation.
     pub fn sign(&self, domain: &str, message: &[u8]) -> [u8; 64] {
-        self.0.sign(&separated(domain, message)).to_bytes()
+        self.0.sign(&domain_separated(domain, message)).to_bytes()
     }
 }
 
@@ -74,7 +74,7 @@ mod tests {
 
     /// The PEM format matches the output of `openssl genpkey -algorithm ed25519`.
     #[test]
-    fn a_key_survives_its_file_and_openssl_s_are_read() {
+    fn pem_round_trips_and_matches_openssl() {
         let key = OperatorKey::generate().unwrap();
         let again = OperatorKey::from_pem(&key.to_pem()).unwrap();
         assert_eq!(again.public(), key.public());

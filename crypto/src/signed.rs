@@ -24,7 +24,7 @@ const MAGIC: &str = "strongroom-signed-v1";
 
 /// A labelled statement and the operators' signatures over it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Signed {
+pub struct SignedStatement {
     label: String,
     statement: Vec<u8>,
     signatures: BTreeMap<OperatorPublic, Vec<u8>>,
@@ -32,18 +32,18 @@ pub struct Signed {
 
 /// Why a signed statement was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SignedError {
+pub enum SignedStatementError {
     #[error("it is not a Strongroom signed statement")]
     Malformed,
     #[error("it is a statement about {found}, not about {expected}")]
     Label { expected: String, found: String },
     #[error("a signature in it is invalid: it was changed after signing")]
-    Changed,
+    BadSignature,
     #[error("expected signatures of {expected} operators of this cluster, got {got}")]
     TooFew { expected: usize, got: usize },
 }
 
-impl Signed {
+impl SignedStatement {
     pub fn new(label: &str, statement: Vec<u8>) -> Self {
         Self { label: label.to_owned(), statement, signatures: BTreeMap::new() }
     }
@@ -64,18 +64,22 @@ impl Signed {
         text
     }
 
-    pub fn parse(text: &str) -> Result<Self, SignedError> {
+    pub fn parse(text: &str) -> Result<Self, SignedStatementError> {
         let mut lines = text.lines();
-        let (magic, label) =
-            lines.next().and_then(|line| line.split_once(' ')).ok_or(SignedError::Malformed)?;
+        let (magic, label) = lines
+            .next()
+            .and_then(|line| line.split_once(' '))
+            .ok_or(SignedStatementError::Malformed)?;
         if magic != MAGIC || label.contains(char::is_control) {
-            return Err(SignedError::Malformed);
+            return Err(SignedStatementError::Malformed);
         }
-        let decode = |text| STANDARD.decode(text).map_err(|_| SignedError::Malformed);
-        let mut signed = Self::new(label, decode(lines.next().ok_or(SignedError::Malformed)?)?);
+        let decode = |text| STANDARD.decode(text).map_err(|_| SignedStatementError::Malformed);
+        let mut signed =
+            Self::new(label, decode(lines.next().ok_or(SignedStatementError::Malformed)?)?);
         for line in lines {
-            let (operator, signature) = line.split_once(' ').ok_or(SignedError::Malformed)?;
-            let operator = public(operator).ok_or(SignedError::Malformed)?;
+            let (operator, signature) =
+                line.split_once(' ').ok_or(SignedStatementError::Malformed)?;
+            let operator = public(operator).ok_or(SignedStatementError::Malformed)?;
             signed.signatures.insert(operator, decode(signature)?);
         }
         Ok(signed)
@@ -88,19 +92,19 @@ impl Signed {
         label: &str,
         operators: &[OperatorPublic],
         threshold: usize,
-    ) -> Result<&[u8], SignedError> {
+    ) -> Result<&[u8], SignedStatementError> {
         if self.label != label {
             let (expected, found) = (label.to_owned(), self.label.clone());
-            return Err(SignedError::Label { expected, found });
+            return Err(SignedStatementError::Label { expected, found });
         }
         let mut got = 0;
         for (operator, signature) in &self.signatures {
             let verified = operator.verify(label, &self.statement, signature);
-            verified.map_err(|_| SignedError::Changed)?;
+            verified.map_err(|_| SignedStatementError::BadSignature)?;
             got += usize::from(operators.contains(operator));
         }
         if got < threshold.max(1) {
-            return Err(SignedError::TooFew { expected: threshold.max(1), got });
+            return Err(SignedStatementError::TooFew { expected: threshold.max(1), got });
         }
         Ok(&self.statement)
     }
@@ -120,18 +124,21 @@ mod tests {
     fn a_statement_needs_its_label_its_operators_and_every_byte() {
         let (one, two) = (OperatorKey::generate().unwrap(), OperatorKey::generate().unwrap());
         let operators = [one.public(), two.public()];
-        let mut signed = Signed::new(TOMBSTONES, b"what is gone".to_vec());
+        let mut signed = SignedStatement::new(TOMBSTONES, b"what is gone".to_vec());
         assert!(signed.verify(TOMBSTONES, &operators, 0).is_err(), "nobody signed");
         signed.sign(&one);
         let text = signed.to_text();
-        let again = Signed::parse(&text).unwrap();
+        let again = SignedStatement::parse(&text).unwrap();
         assert_eq!(again, signed);
         assert_eq!(again.verify(TOMBSTONES, &operators, 1).unwrap(), b"what is gone");
         assert_eq!(
             again.verify(TOMBSTONES, &operators, 2),
-            Err(SignedError::TooFew { expected: 2, got: 1 })
+            Err(SignedStatementError::TooFew { expected: 2, got: 1 })
         );
-        assert!(matches!(again.verify("kit", &operators, 1), Err(SignedError::Label { .. })));
+        assert!(matches!(
+            again.verify("kit", &operators, 1),
+            Err(SignedStatementError::Label { .. })
+        ));
         let stranger = [OperatorKey::generate().unwrap().public()];
         assert!(again.verify(TOMBSTONES, &stranger, 1).is_err());
         signed.sign(&two);
@@ -141,10 +148,13 @@ mod tests {
             let mut bad = text.clone().into_bytes();
             bad[at] ^= 1;
             let Ok(bad) = String::from_utf8(bad) else { continue };
-            let read = Signed::parse(&bad);
+            let read = SignedStatement::parse(&bad);
             assert!(
                 read.is_err_and(|_| true)
-                    || Signed::parse(&bad).unwrap().verify(TOMBSTONES, &operators, 1).is_err(),
+                    || SignedStatement::parse(&bad)
+                        .unwrap()
+                        .verify(TOMBSTONES, &operators, 1)
+                        .is_err(),
                 "byte {at}"
             );
         }

@@ -26,23 +26,23 @@ use crate::{SecretBytes, sha256};
 /// The magic bytes at the start of every encrypted file.
 pub const MAGIC: &[u8; 8] = b"SRSTREAM";
 const FORMAT: u8 = 1;
-const FORMAT_MOVED: u8 = 2;
-const SALT: usize = 16;
-const TAG: usize = 16;
-const CHUNK: usize = 64 * 1024;
+const FORMAT_REWRAPPED: u8 = 2;
+const SALT_LEN: usize = 16;
+const TAG_LEN: usize = 16;
+const CHUNK_LEN: usize = 64 * 1024;
 const WRAPPED_MAX: usize = 64 * 1024;
 
 /// An error while encrypting or decrypting a file.
 #[derive(Debug, thiserror::Error)]
 pub enum StreamError {
     #[error("this is not an encrypted file of Strongroom")]
-    Foreign,
+    NotEncrypted,
     #[error("the file has format {0}, this program reads formats 1 and 2")]
     Format(u8),
     #[error("the file is truncated")]
     Truncated,
     #[error("the file does not open: it was changed, or the key is not its key")]
-    Changed,
+    AuthenticationFailed,
     #[error("the file is too long: {0}")]
     TooLong(&'static str),
     #[error(transparent)]
@@ -56,9 +56,9 @@ pub enum StreamError {
 #[derive(Debug)]
 pub struct StreamHeader {
     wrapped_key: Vec<u8>,
-    salt: [u8; SALT],
+    salt: [u8; SALT_LEN],
     /// The SHA-256 digest of the file's original header, to which the chunk key is bound.
-    first: [u8; 32],
+    original_header_digest: [u8; 32],
 }
 
 impl StreamHeader {
@@ -67,13 +67,13 @@ impl StreamHeader {
         let mut bytes = vec![0; MAGIC.len() + 1 + 4];
         let got = read_full(source, &mut bytes)?;
         if got < MAGIC.len() || !bytes.starts_with(MAGIC) {
-            return Err(StreamError::Foreign);
+            return Err(StreamError::NotEncrypted);
         }
         if got < bytes.len() {
             return Err(StreamError::Truncated);
         }
         let format = bytes[MAGIC.len()];
-        if ![FORMAT, FORMAT_MOVED].contains(&format) {
+        if ![FORMAT, FORMAT_REWRAPPED].contains(&format) {
             return Err(StreamError::Format(format));
         }
         let length = u32::from_be_bytes(bytes[MAGIC.len() + 1..].try_into().expect("four bytes"));
@@ -81,8 +81,8 @@ impl StreamHeader {
             .ok()
             .filter(|length| *length <= WRAPPED_MAX)
             .ok_or(StreamError::TooLong("its wrapped data key"))?;
-        let (mut wrapped_key, mut salt, mut first) = (vec![0; length], [0; SALT], [0; 32]);
-        let kept = if format == FORMAT_MOVED { first.len() } else { 0 };
+        let (mut wrapped_key, mut salt, mut first) = (vec![0; length], [0; SALT_LEN], [0; 32]);
+        let kept = if format == FORMAT_REWRAPPED { first.len() } else { 0 };
         for part in [&mut wrapped_key[..], &mut salt, &mut first[..kept]] {
             if read_full(source, part)? < part.len() {
                 return Err(StreamError::Truncated);
@@ -91,7 +91,7 @@ impl StreamHeader {
         if format == FORMAT {
             Self::new(&wrapped_key, &salt)
         } else {
-            Ok(Self { wrapped_key, salt, first })
+            Ok(Self { wrapped_key, salt, original_header_digest: first })
         }
     }
 
@@ -101,23 +101,26 @@ impl StreamHeader {
     }
 
     /// Returns whether the data key has been rewrapped since the file was encrypted.
-    pub fn was_moved(&self) -> bool {
-        Self::new(&self.wrapped_key, &self.salt).is_ok_and(|unmoved| unmoved.first != self.first)
+    pub fn was_rewrapped(&self) -> bool {
+        Self::new(&self.wrapped_key, &self.salt)
+            .is_ok_and(|unmoved| unmoved.original_header_digest != self.original_header_digest)
     }
 
     /// Encodes a replacement header with a rewrapped copy of the same data key. The chunks stay
     /// valid.
-    pub fn moved(&self, wrapped_key: &[u8]) -> Result<Vec<u8>, StreamError> {
-        Ok([&encoded(FORMAT_MOVED, wrapped_key, &self.salt)?[..], &self.first].concat())
+    pub fn rewrapped(&self, wrapped_key: &[u8]) -> Result<Vec<u8>, StreamError> {
+        Ok([&encoded(FORMAT_REWRAPPED, wrapped_key, &self.salt)?[..], &self.original_header_digest]
+            .concat())
     }
 
-    fn new(wrapped_key: &[u8], salt: &[u8; SALT]) -> Result<Self, StreamError> {
+    fn new(wrapped_key: &[u8], salt: &[u8; SALT_LEN]) -> Result<Self, StreamError> {
         let first = sha256(&encoded(FORMAT, wrapped_key, salt)?);
-        Ok(Self { wrapped_key: wrapped_key.to_vec(), salt: *salt, first })
+        Ok(Self { wrapped_key: wrapped_key.to_vec(), salt: *salt, original_header_digest: first })
     }
 
     fn key(&self, data_key: &SecretBytes) -> LessSafeKey {
-        let (salt, info) = (&self.salt, [&b"strongroom.stream.v1\0"[..], &self.first].concat());
+        let (salt, info) =
+            (&self.salt, [&b"strongroom.stream.v1\0"[..], &self.original_header_digest].concat());
         let mut key = Zeroizing::new([0; 32]);
         data_key
             .expose(|data_key| Hkdf::<Sha256>::new(Some(salt), data_key))
@@ -136,7 +139,7 @@ pub fn encrypt(
     target: &mut impl Write,
     progress: impl FnMut(u64),
 ) -> Result<u64, StreamError> {
-    let mut salt = [0; SALT];
+    let mut salt = [0; SALT_LEN];
     crate::random(&mut salt)?;
     encrypt_with(data_key, wrapped_key, &salt, source, target, progress)
 }
@@ -151,17 +154,17 @@ pub fn decrypt(
     mut progress: impl FnMut(u64),
 ) -> Result<u64, StreamError> {
     let key = header.key(data_key);
-    let mut chunks = Chunks::new(source, CHUNK + TAG)?;
+    let mut chunks = Chunks::new(source, CHUNK_LEN + TAG_LEN)?;
     let mut done = 0;
     while let Some(Chunk { counter, last, bytes }) = chunks.next()? {
         // Only an empty file may have an empty chunk, so that each plaintext has a single valid
         // encoding.
-        if bytes.len() < TAG || (bytes.len() == TAG && counter > 0) {
+        if bytes.len() < TAG_LEN || (bytes.len() == TAG_LEN && counter > 0) {
             return Err(StreamError::Truncated);
         }
         let plaintext = key
             .open_in_place(nonce(counter, last), Aad::empty(), bytes)
-            .map_err(|_| StreamError::Changed)?;
+            .map_err(|_| StreamError::AuthenticationFailed)?;
         target.write_all(plaintext)?;
         done += plaintext.len() as u64;
         progress(done);
@@ -173,7 +176,7 @@ pub fn decrypt(
 fn encrypt_with(
     data_key: &SecretBytes,
     wrapped_key: &[u8],
-    salt: &[u8; SALT],
+    salt: &[u8; SALT_LEN],
     source: &mut impl Read,
     target: &mut impl Write,
     mut progress: impl FnMut(u64),
@@ -181,7 +184,7 @@ fn encrypt_with(
     let header = StreamHeader::new(wrapped_key, salt)?;
     let key = header.key(data_key);
     target.write_all(&encoded(FORMAT, wrapped_key, salt)?)?;
-    let mut chunks = Chunks::new(source, CHUNK)?;
+    let mut chunks = Chunks::new(source, CHUNK_LEN)?;
     let mut done = 0;
     while let Some(Chunk { counter, last, bytes }) = chunks.next()? {
         done += bytes.len() as u64;
@@ -196,7 +199,7 @@ fn encrypt_with(
     Ok(done)
 }
 
-fn encoded(format: u8, wrapped_key: &[u8], salt: &[u8; SALT]) -> Result<Vec<u8>, StreamError> {
+fn encoded(format: u8, wrapped_key: &[u8], salt: &[u8; SALT_LEN]) -> Result<Vec<u8>, StreamError> {
     let length = u32::try_from(wrapped_key.len())
         .ok()
         .filter(|_| wrapped_key.len() <= WRAPPED_MAX)
@@ -292,7 +295,9 @@ mod tests {
 
     #[test]
     fn files_of_every_awkward_size_come_back() {
-        for size in [0, 1, CHUNK - 1, CHUNK, CHUNK + 1, 2 * CHUNK, 3 * CHUNK + 5] {
+        for size in
+            [0, 1, CHUNK_LEN - 1, CHUNK_LEN, CHUNK_LEN + 1, 2 * CHUNK_LEN, 3 * CHUNK_LEN + 5]
+        {
             let plaintext: Vec<u8> =
                 (0..size).map(|i| u8::try_from(i * 31 % 251).unwrap()).collect();
             assert_eq!(
@@ -313,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_is_moved_again_and_again_before_the_same_chunks() {
+    fn header_can_be_rewrapped_repeatedly() {
         let chunk = hex::decode(GOLDEN_CHUNK).unwrap();
         let open = |head: &[u8]| {
             let (header, mut plaintext) = (StreamHeader::read(&mut &*head)?, Vec::new());
@@ -323,12 +328,12 @@ mod tests {
         let mut header = StreamHeader::new(b"wrapped", &[7; 16]).unwrap();
         for wrapped in [&b"longer than before"[..], b"short"] {
             let (mut head, plaintext);
-            head = header.moved(wrapped).unwrap();
+            head = header.rewrapped(wrapped).unwrap();
             (header, plaintext) = open(&head).unwrap();
             assert_eq!((header.wrapped_key(), &plaintext[..]), (wrapped, &b"dawn"[..]));
             assert!(matches!(open(&head[..head.len() - 1]), Err(StreamError::Truncated)));
             *head.last_mut().unwrap() ^= 1;
-            assert!(matches!(open(&head), Err(StreamError::Changed)));
+            assert!(matches!(open(&head), Err(StreamError::AuthenticationFailed)));
         }
     }
 
@@ -336,9 +341,9 @@ mod tests {
 
     #[test]
     fn truncation_is_found_at_every_chunk_boundary_and_between() {
-        let file = encrypted(&vec![5; 2 * CHUNK + 100]);
-        let head = file.len() - (2 * CHUNK + 100 + 3 * TAG);
-        let boundaries = [head, head + CHUNK + TAG, head + 2 * (CHUNK + TAG)];
+        let file = encrypted(&vec![5; 2 * CHUNK_LEN + 100]);
+        let head = file.len() - (2 * CHUNK_LEN + 100 + 3 * TAG_LEN);
+        let boundaries = [head, head + CHUNK_LEN + TAG_LEN, head + 2 * (CHUNK_LEN + TAG_LEN)];
         for cut in (0..head).chain(boundaries).chain([head + 7, file.len() - 1]) {
             assert!(decrypted(&file[..cut], &data_key()).is_err(), "cut to {cut}");
         }
@@ -346,11 +351,12 @@ mod tests {
 
     #[test]
     fn reordered_repeated_and_appended_chunks_are_found() {
-        let plaintext: Vec<u8> = (0..3 * CHUNK).map(|i| u8::try_from(i / CHUNK).unwrap()).collect();
+        let plaintext: Vec<u8> =
+            (0..3 * CHUNK_LEN).map(|i| u8::try_from(i / CHUNK_LEN).unwrap()).collect();
         let file = encrypted(&plaintext);
-        let head = file.len() - 3 * (CHUNK + TAG);
+        let head = file.len() - 3 * (CHUNK_LEN + TAG_LEN);
         let (head, chunks) = file.split_at(head);
-        let chunks: Vec<&[u8]> = chunks.chunks(CHUNK + TAG).collect();
+        let chunks: Vec<&[u8]> = chunks.chunks(CHUNK_LEN + TAG_LEN).collect();
         let orders: [&[usize]; 5] = [&[1, 0, 2], &[0, 0, 2], &[0, 2], &[2], &[0, 1, 2, 2]];
         for order in orders {
             let body: Vec<&[u8]> = order.iter().map(|i| chunks[*i]).collect();
@@ -370,12 +376,16 @@ mod tests {
         }
         assert!(decrypted(&file, &SecretBytes::random(32).unwrap()).is_err());
 
-        let mut bad = encrypted(&vec![5; CHUNK + 10]);
+        let mut bad = encrypted(&vec![5; CHUNK_LEN + 10]);
         *bad.last_mut().unwrap() ^= 1;
         let mut source = &bad[..];
         let header = StreamHeader::read(&mut source).unwrap();
         let mut written = Vec::new();
         assert!(decrypt(&header, &data_key(), &mut source, &mut written, |_| {}).is_err());
-        assert_eq!(written.len(), CHUNK, "the first chunk is genuine, the second is not written");
+        assert_eq!(
+            written.len(),
+            CHUNK_LEN,
+            "the first chunk is genuine, the second is not written"
+        );
     }
 }

@@ -19,49 +19,49 @@
 //! record fails to decrypt. This module only encodes and parses; the HSM does the encryption.
 //! Lengths are validated here first, because some HSMs accept an empty IV.
 
-use crate::cipher::gcm::IVS;
-use crate::{CryptoError, CryptographicFailure, Sealed};
+use crate::cipher::gcm::HSM_IV_LENGTHS;
+use crate::{CryptoError, CryptographicFailure, GcmCiphertext};
 
 const MAGIC: &[u8; 2] = b"KW";
 const FORMAT: u8 = 1;
-const TAG: usize = 16;
-const HEAD: usize = 24;
+const TAG_LEN: usize = 16;
+const HEADER_LEN: usize = 24;
 
 /// Whether the host or the HSM generated the IV. The choice is authenticated, and every HSM can
 /// unwrap both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Suite {
+pub enum WrapSuite {
     /// The host supplied a 12-byte IV, drawn from the HSM's RNG.
-    GivenIv,
+    HostIv,
     /// The HSM generated the 12- or 16-byte IV itself, because it does not accept external IVs.
-    ChosenIv,
+    DeviceIv,
 }
 
-impl Suite {
+impl WrapSuite {
     fn number(self) -> u8 {
         match self {
-            Self::GivenIv => 1,
-            Self::ChosenIv => 2,
+            Self::HostIv => 1,
+            Self::DeviceIv => 2,
         }
     }
 
-    fn of_number(number: u8) -> Option<Self> {
-        [Self::GivenIv, Self::ChosenIv].into_iter().find(|suite| suite.number() == number)
+    fn from_number(number: u8) -> Option<Self> {
+        [Self::HostIv, Self::DeviceIv].into_iter().find(|suite| suite.number() == number)
     }
 
-    fn fits(self, sealed: &Sealed) -> bool {
+    fn fits(self, sealed: &GcmCiphertext) -> bool {
         let iv = sealed.iv.len();
         let fits = match self {
-            Self::GivenIv => iv == IVS[0],
-            Self::ChosenIv => IVS.contains(&iv),
+            Self::HostIv => iv == HSM_IV_LENGTHS[0],
+            Self::DeviceIv => HSM_IV_LENGTHS.contains(&iv),
         };
-        fits && sealed.ciphertext.len() >= TAG
+        fits && sealed.ciphertext.len() >= TAG_LEN
     }
 }
 
 /// The metadata that a wrapped key is bound to through its AAD.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct WrapContext {
     pub lineage: [u8; 16],
     pub key: [u8; 16],
     pub version: u32,
@@ -74,49 +74,53 @@ pub struct Place {
 
 /// Identifies the KEK that wraps a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Kek {
+pub struct KekRef {
     pub id: [u8; 16],
     pub epoch: u32,
 }
 
 /// A parsed wrapped key, ready for the HSM to unwrap.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wrapped {
-    pub suite: Suite,
-    pub kek: Kek,
+pub struct ParsedBlob {
+    pub suite: WrapSuite,
+    pub kek: KekRef,
     /// The IV and ciphertext to pass to the HSM.
-    pub sealed: Sealed,
+    pub sealed: GcmCiphertext,
 }
 
 /// Builds a wrapped key's AAD: `label 0x00 | blob header | key metadata`.
-pub fn aad(suite: Suite, kek: Kek, place: &Place) -> Vec<u8> {
+pub fn aad(suite: WrapSuite, kek: KekRef, context: &WrapContext) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(96);
     bytes.extend_from_slice(b"strongroom.wrap.v1\0");
     bytes.extend_from_slice(&head(suite, kek));
-    for id in [&place.lineage, &place.key] {
+    for id in [&context.lineage, &context.key] {
         bytes.extend_from_slice(&16u16.to_be_bytes());
         bytes.extend_from_slice(id);
     }
-    bytes.extend_from_slice(&place.version.to_be_bytes());
-    bytes.push(place.purpose);
-    bytes.extend_from_slice(&place.algorithm.to_be_bytes());
-    bytes.extend_from_slice(&place.length.to_be_bytes());
-    bytes.push(place.flags);
+    bytes.extend_from_slice(&context.version.to_be_bytes());
+    bytes.push(context.purpose);
+    bytes.extend_from_slice(&context.algorithm.to_be_bytes());
+    bytes.extend_from_slice(&context.length.to_be_bytes());
+    bytes.push(context.flags);
     bytes
 }
 
 /// Encodes the HSM's output as a wrapped key blob.
-pub fn assemble(suite: Suite, kek: Kek, sealed: &Sealed) -> Result<Vec<u8>, CryptoError> {
+pub fn assemble(
+    suite: WrapSuite,
+    kek: KekRef,
+    sealed: &GcmCiphertext,
+) -> Result<Vec<u8>, CryptoError> {
     if !suite.fits(sealed) {
         return Err(CryptoError::Malformed("the wrapped key of the HSM"));
     }
-    let Sealed { iv, ciphertext } = sealed;
+    let GcmCiphertext { iv, ciphertext } = sealed;
     let length = u16::try_from(ciphertext.len()).map_err(|_| CryptoError::TooLong {
         what: "the wrapped key",
         got: ciphertext.len(),
         max: u16::MAX.into(),
     })?;
-    let mut blob = Vec::with_capacity(HEAD + 1 + iv.len() + 2 + ciphertext.len());
+    let mut blob = Vec::with_capacity(HEADER_LEN + 1 + iv.len() + 2 + ciphertext.len());
     blob.extend_from_slice(&head(suite, kek));
     blob.push(u8::try_from(iv.len()).expect("an IV of 12 or 16 bytes"));
     blob.extend_from_slice(iv);
@@ -126,9 +130,9 @@ pub fn assemble(suite: Suite, kek: Kek, sealed: &Sealed) -> Result<Vec<u8>, Cryp
 }
 
 /// Parses a wrapped key blob and checks its length against the key's metadata.
-pub fn parse(blob: &[u8], place: &Place) -> Result<Wrapped, CryptographicFailure> {
+pub fn parse(blob: &[u8], context: &WrapContext) -> Result<ParsedBlob, CryptographicFailure> {
     let wrapped = parse_any(blob)?;
-    if wrapped.sealed.ciphertext.len() != usize::from(place.length) + TAG {
+    if wrapped.sealed.ciphertext.len() != usize::from(context.length) + TAG_LEN {
         return Err(CryptographicFailure);
     }
     Ok(wrapped)
@@ -138,42 +142,42 @@ pub fn parse(blob: &[u8], place: &Place) -> Result<Wrapped, CryptographicFailure
 /// trailing public key.
 pub fn split(blob: &[u8]) -> Result<(&[u8], u16, &[u8]), CryptographicFailure> {
     let parts = || {
-        let at = HEAD + 1 + usize::from(*blob.get(HEAD)?);
+        let at = HEADER_LEN + 1 + usize::from(*blob.get(HEADER_LEN)?);
         let length = u16::from_be_bytes(*blob.get(at..)?.first_chunk()?);
         let (wrapped, public) = blob.split_at_checked(at + 2 + usize::from(length))?;
-        Some((wrapped, length.checked_sub(TAG.try_into().ok()?)?, public))
+        Some((wrapped, length.checked_sub(TAG_LEN.try_into().ok()?)?, public))
     };
     parts().ok_or(CryptographicFailure)
 }
 
 /// Returns the KEK that wraps a blob, without authenticating the blob.
-pub fn kek_of(blob: &[u8]) -> Result<Kek, CryptographicFailure> {
+pub fn kek_of(blob: &[u8]) -> Result<KekRef, CryptographicFailure> {
     parse_any(split(blob)?.0).map(|wrapped| wrapped.kek)
 }
 
-fn parse_any(blob: &[u8]) -> Result<Wrapped, CryptographicFailure> {
+fn parse_any(blob: &[u8]) -> Result<ParsedBlob, CryptographicFailure> {
     parts(blob).ok_or(CryptographicFailure)
 }
 
-fn parts(blob: &[u8]) -> Option<Wrapped> {
-    let (start, rest) = blob.split_at_checked(HEAD)?;
-    let suite = Suite::of_number(start[3])?;
-    let kek = Kek {
+fn parts(blob: &[u8]) -> Option<ParsedBlob> {
+    let (start, rest) = blob.split_at_checked(HEADER_LEN)?;
+    let suite = WrapSuite::from_number(start[3])?;
+    let kek = KekRef {
         id: start[4..20].try_into().expect("sixteen bytes"),
         epoch: u32::from_be_bytes(start[20..].try_into().expect("four bytes")),
     };
     let (iv_length, rest) = rest.split_first()?;
     let (iv, rest) = rest.split_at_checked(usize::from(*iv_length))?;
     let (length, ciphertext) = rest.split_first_chunk()?;
-    let sealed = Sealed { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() };
+    let sealed = GcmCiphertext { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() };
     let sound = start == head(suite, kek)
         && ciphertext.len() == usize::from(u16::from_be_bytes(*length))
         && suite.fits(&sealed);
-    sound.then_some(Wrapped { suite, kek, sealed })
+    sound.then_some(ParsedBlob { suite, kek, sealed })
 }
 
-fn head(suite: Suite, kek: Kek) -> [u8; HEAD] {
-    let mut head = [0; HEAD];
+fn head(suite: WrapSuite, kek: KekRef) -> [u8; HEADER_LEN] {
+    let mut head = [0; HEADER_LEN];
     head[..2].copy_from_slice(MAGIC);
     head[2] = FORMAT;
     head[3] = suite.number();
@@ -186,8 +190,8 @@ fn head(suite: Suite, kek: Kek) -> [u8; HEAD] {
 mod tests {
     use super::*;
 
-    const KEK: Kek = Kek { id: [0xaa; 16], epoch: 3 };
-    const PLACE: Place = Place {
+    const KEK: KekRef = KekRef { id: [0xaa; 16], epoch: 3 };
+    const CONTEXT: WrapContext = WrapContext {
         lineage: [1; 16],
         key: [2; 16],
         version: 4,
@@ -197,21 +201,21 @@ mod tests {
         flags: 7,
     };
 
-    fn sealed(iv: usize, ciphertext: usize) -> Sealed {
-        Sealed { iv: vec![0xbb; iv], ciphertext: vec![0xcc; ciphertext] }
+    fn sealed(iv: usize, ciphertext: usize) -> GcmCiphertext {
+        GcmCiphertext { iv: vec![0xbb; iv], ciphertext: vec![0xcc; ciphertext] }
     }
 
     #[test]
     fn the_blob_and_its_additional_data_do_not_change() {
         for (suite, number, iv) in
-            [(Suite::GivenIv, 1, 12), (Suite::ChosenIv, 2, 12), (Suite::ChosenIv, 2, 16)]
+            [(WrapSuite::HostIv, 1, 12), (WrapSuite::DeviceIv, 2, 12), (WrapSuite::DeviceIv, 2, 16)]
         {
             let sealed = sealed(iv, 18);
             let blob = assemble(suite, KEK, &sealed).unwrap();
             let head = format!("4b5701{number:02x}{}00000003", "aa".repeat(16));
             let expected = format!("{head}{iv:02x}{}0012{}", "bb".repeat(iv), "cc".repeat(18));
             assert_eq!(hex::encode(&blob), expected);
-            assert_eq!(parse(&blob, &PLACE), Ok(Wrapped { suite, kek: KEK, sealed }));
+            assert_eq!(parse(&blob, &CONTEXT), Ok(ParsedBlob { suite, kek: KEK, sealed }));
             assert_eq!(kek_of(&blob), Ok(KEK));
             let with_public = [&blob[..], b"public"].concat();
             assert_eq!(split(&with_public), Ok((&blob[..], 2, &b"public"[..])));
@@ -220,29 +224,29 @@ mod tests {
             let label = hex::encode("strongroom.wrap.v1");
             let ids = format!("0010{}0010{}", "01".repeat(16), "02".repeat(16));
             let expected = format!("{label}00{head}{ids}00000004050006000207");
-            assert_eq!(hex::encode(aad(suite, KEK, &PLACE)), expected);
+            assert_eq!(hex::encode(aad(suite, KEK, &CONTEXT)), expected);
         }
     }
 
     #[test]
     fn a_blob_of_another_shape_never_reaches_an_hsm() {
-        let blob = assemble(Suite::GivenIv, KEK, &sealed(12, 18)).unwrap();
+        let blob = assemble(WrapSuite::HostIv, KEK, &sealed(12, 18)).unwrap();
         for length in 0..blob.len() {
-            assert!(parse(&blob[..length], &PLACE).is_err(), "cut to {length}");
+            assert!(parse(&blob[..length], &CONTEXT).is_err(), "cut to {length}");
         }
-        assert!(parse(&[&blob[..], &[0]].concat(), &PLACE).is_err(), "one byte more");
+        assert!(parse(&[&blob[..], &[0]].concat(), &CONTEXT).is_err(), "one byte more");
         for (offset, what) in [(0, "magic"), (2, "format"), (3, "suite"), (24, "iv_len")] {
             let mut bad = blob.clone();
             bad[offset] ^= 1;
-            assert!(parse(&bad, &PLACE).is_err(), "{what}");
+            assert!(parse(&bad, &CONTEXT).is_err(), "{what}");
         }
-        assert!(parse(&blob, &Place { length: 3, ..PLACE }).is_err(), "another key length");
+        assert!(parse(&blob, &WrapContext { length: 3, ..CONTEXT }).is_err(), "another key length");
         for (suite, iv, ciphertext) in [
-            (Suite::GivenIv, 12, 15),
-            (Suite::GivenIv, 12, 70_000),
-            (Suite::GivenIv, 16, 18),
-            (Suite::ChosenIv, 0, 18),
-            (Suite::ChosenIv, 13, 18),
+            (WrapSuite::HostIv, 12, 15),
+            (WrapSuite::HostIv, 12, 70_000),
+            (WrapSuite::HostIv, 16, 18),
+            (WrapSuite::DeviceIv, 0, 18),
+            (WrapSuite::DeviceIv, 13, 18),
         ] {
             assert!(assemble(suite, KEK, &sealed(iv, ciphertext)).is_err(), "{iv}, {ciphertext}");
         }

@@ -18,7 +18,7 @@ pub use self::chain::Chain;
 pub use self::error::X509Error;
 pub use self::subject::Subject;
 use crate::encoding::der::{self, constructed, element, sequence};
-use crate::key::{Key, Signed, identifier};
+use crate::key::{Key, SigningInput, identifier};
 use crate::{CryptoError, encoding::pem};
 
 const CERTIFICATE: &str = "CERTIFICATE";
@@ -51,7 +51,7 @@ const SIGNATURES: [(Scheme, &[u8]); 4] = [
 
 /// A certificate request in PEM.
 pub fn csr(key: &Key, purpose: Purpose, subject: &Subject) -> Result<String, CryptoError> {
-    let signer = Signer::of(key)?;
+    let signer = Signer::for_key(key)?;
     // Request key usages only for a dual-purpose key, since a CA cannot tell from the public key
     // that it also encrypts.
     let usage = (purpose == Purpose::SignAndEncrypt).then(|| key_usage(purpose, false));
@@ -79,7 +79,7 @@ pub fn self_signed(
     valid: Range<u64>,
     is_ca: bool,
 ) -> Result<String, CryptoError> {
-    let (signer, public) = (Signer::of(key)?, key.public()?);
+    let (signer, public) = (Signer::for_key(key)?, key.public()?);
     let (from, until) = time(valid.start)
         .zip(time(valid.end))
         .filter(|_| !valid.is_empty())
@@ -125,7 +125,7 @@ struct Signer<'a> {
 }
 
 impl<'a> Signer<'a> {
-    fn of(key: &'a Key) -> Result<Self, CryptoError> {
+    fn for_key(key: &'a Key) -> Result<Self, CryptoError> {
         let algorithm = key.algorithm();
         let unsupported = CryptoError::Unsupported { algorithm, operation: "sign" };
         let (scheme, content) = signature_of(algorithm).ok_or(unsupported)?;
@@ -133,7 +133,8 @@ impl<'a> Signer<'a> {
     }
 
     fn sign(&self, signed: &[u8]) -> Result<Vec<u8>, CryptoError> {
-        let signature = self.key.sign(self.scheme, Signed::Message(signed), &[], Encoding::Der)?;
+        let signature =
+            self.key.sign(self.scheme, SigningInput::Message(signed), &[], Encoding::Der)?;
         Ok(sequence(&[signed, &self.identifier, &der::bit_string(&signature)]))
     }
 }

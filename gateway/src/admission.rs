@@ -9,7 +9,7 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 
 use model_types::{Action, OperationId};
-use pipeline::{Ending, Error, RequestProgress};
+use pipeline::{Error, RemoteOutcome, RequestProgress};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -76,7 +76,7 @@ impl<N: Node> Gateway<N> {
 
     /// Assigns the ids of a new request. The request id that the client `proposed` is kept if valid.
     pub fn request_ids(&self, proposed: Option<&[u8]>) -> RequestIds {
-        RequestIds::new(proposed, self.dispatcher.node().seams())
+        RequestIds::new(proposed, self.dispatcher.node().environment())
     }
 }
 
@@ -213,7 +213,8 @@ where
     ) -> Result<(), GatewayError> {
         let AuditTarget { namespace, resource, dry_run } = target.clone();
         let request = RequestMetadata { namespace, dry_run, ..request };
-        let record = Record { action, about: resource.into(), ending: Ending::Refused(reason) };
+        let record =
+            Record { action, about: resource.into(), ending: RemoteOutcome::Refused(reason) };
         let mut progress = RequestProgress::default();
         progress.leaf = receipt.get().copied();
         let result = self.dispatcher.record(&request, &record, &mut progress).await;

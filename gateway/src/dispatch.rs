@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use model_types::{Action, NodeId};
-use pipeline::{Ending, Error, Invocation, RequestProgress};
+use pipeline::{Error, RemoteOutcome, RequestContext, RequestProgress};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -41,7 +41,7 @@ const HANDOVER_GRACE: Duration = Duration::from_millis(100);
 
 /// The timeouts and limits of admission and dispatch.
 #[derive(Clone, Copy, Debug)]
-pub struct Options {
+pub struct GatewayOptions {
     /// The total time that a request may take, including all retries.
     pub request_timeout: Duration,
     /// The total time that a request waits for a leader to become available.
@@ -54,7 +54,7 @@ pub struct Options {
     pub failures_max: u32,
 }
 
-impl Default for Options {
+impl Default for GatewayOptions {
     fn default() -> Self {
         Self {
             request_timeout: Duration::from_secs(10),
@@ -71,7 +71,7 @@ pub struct Dispatcher<N> {
     /// The local node. It is in an `Arc` because every request clones the dispatcher.
     node: Arc<N>,
     forwarder: Arc<dyn Forwarder>,
-    pub(crate) options: Options,
+    pub(crate) options: GatewayOptions,
     /// The nodes that understand only legacy forwarding (release 0.1), and when that was detected.
     legacy: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
     failures: Arc<FailedLogins>,
@@ -90,7 +90,7 @@ enum AttemptOutcome {
 }
 
 impl<N: Node> Dispatcher<N> {
-    pub fn new(node: N, forwarder: Arc<dyn Forwarder>, options: Options) -> Self {
+    pub fn new(node: N, forwarder: Arc<dyn Forwarder>, options: GatewayOptions) -> Self {
         let failures = Arc::new(FailedLogins::new(options.failures_max));
         Self { node: Arc::new(node), forwarder, options, legacy: Arc::default(), failures }
     }
@@ -106,7 +106,7 @@ impl<N: Node> Dispatcher<N> {
 
     /// The time since this node last had contact with a leader, or `None` if it never had any.
     pub fn leader_contact_age(&self) -> Option<Duration> {
-        self.node.led_ago()
+        self.node.leader_contact_age()
     }
 
     /// Serves `typed` on the leader, forwarding and retrying as needed, and returns its response.
@@ -158,14 +158,18 @@ impl<N: Node> Dispatcher<N> {
         Ok(pending.into_response()?)
     }
 
-    fn new_context<A: TypedRequest<N>>(&self, request: &RequestMetadata, typed: &A) -> Invocation {
-        Invocation { about: typed.about(), ..request.context(A::ACTION, self.node.id()) }
+    fn new_context<A: TypedRequest<N>>(
+        &self,
+        request: &RequestMetadata,
+        typed: &A,
+    ) -> RequestContext {
+        RequestContext { attributes: typed.about(), ..request.context(A::ACTION, self.node.id()) }
     }
 
     async fn route(
         &self,
         request: &RequestMetadata,
-        context: &mut Invocation,
+        context: &mut RequestContext,
         typed: &mut dyn ErasedRequest,
     ) -> Result<(), GatewayError> {
         if request.stale && !self.may_serve_stale(context.action) {
@@ -191,10 +195,13 @@ impl<N: Node> Dispatcher<N> {
     async fn record_served(
         &self,
         request: &RequestMetadata,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<u64, GatewayError> {
-        let record =
-            Record { action: context.action, about: context.about.clone(), ending: Ending::Served };
+        let record = Record {
+            action: context.action,
+            about: context.attributes.clone(),
+            ending: RemoteOutcome::Served,
+        };
         self.record(request, &record, &mut context.progress).await
     }
 
@@ -207,8 +214,10 @@ impl<N: Node> Dispatcher<N> {
     ) -> Result<u64, GatewayError> {
         let request = RequestMetadata { routing: Routing::Leader, legacy: None, ..request.clone() };
         let mut pending = PendingRequest::new(&*self.node, record);
-        let mut context =
-            Invocation { progress: std::mem::take(progress), ..self.new_context(&request, record) };
+        let mut context = RequestContext {
+            progress: std::mem::take(progress),
+            ..self.new_context(&request, record)
+        };
         let result = self.send_to_leader(&request, &mut context, &mut pending).await;
         *progress = context.progress;
         result?;
@@ -218,7 +227,8 @@ impl<N: Node> Dispatcher<N> {
     /// Whether this node may serve a stale read. The cluster status has no age limit, because
     /// operators need it most when the node is partitioned.
     pub(crate) fn may_serve_stale(&self, action: Action) -> bool {
-        let is_current = || self.node.led_ago().is_some_and(|ago| ago < self.options.stale_max);
+        let is_current =
+            || self.node.leader_contact_age().is_some_and(|ago| ago < self.options.stale_max);
         !self.node.was_removed() && (action == Action::ShowCluster || is_current())
     }
 
@@ -227,7 +237,7 @@ impl<N: Node> Dispatcher<N> {
     async fn send_to_leader(
         &self,
         request: &RequestMetadata,
-        context: &mut Invocation,
+        context: &mut RequestContext,
         typed: &mut dyn ErasedRequest,
     ) -> Result<(), GatewayError> {
         let local_id = self.node.id();
@@ -303,7 +313,7 @@ impl<N: Node> Dispatcher<N> {
         &self,
         to: NodeId,
         request: &RequestMetadata,
-        context: &mut Invocation,
+        context: &mut RequestContext,
         typed: &mut dyn ErasedRequest,
         watch: &watch::Receiver<Option<(u64, NodeId)>>,
     ) -> AttemptOutcome {
@@ -329,7 +339,7 @@ impl<N: Node> Dispatcher<N> {
         &self,
         to: NodeId,
         request: &RequestMetadata,
-        context: &mut Invocation,
+        context: &mut RequestContext,
         typed: &mut dyn ErasedRequest,
     ) -> AttemptOutcome {
         if !self.is_legacy(to) {

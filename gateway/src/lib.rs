@@ -29,28 +29,28 @@ pub mod testing;
 mod tests;
 
 pub use cluster_service::{
-    Backup, BackupView, ClusterSettings, ClusterSettingsPatch, ClusterStatus, Escrowed,
-    ExposedVersion, ExposureView, Forbidding, FormatSwitch, Health, Holdup, InstallationStatus,
-    KekStatus, KitSummary, KitView, NewJoinToken, NodeRecovery, NodeStatus, NodeView, Outgoing,
-    Phase, RecoveryPath, Role, Storage, StorageState,
+    AutoBootstrapStatus, BackupStream, BackupView, ClusterSettings, ClusterSettingsPatch,
+    ClusterStatus, DiskStatus, EscrowedKek, ExposedVersion, ExposureView, FormatSwitch, KekStatus,
+    KitSummary, KitView, NewJoinToken, NodeHealth, NodeRecovery, NodeStatus, NodeView,
+    OutgoingEpoch, Phase, RecoveryPath, Role, StorageState, TombstonePage, UpgradeBlocker,
 };
 pub use key_service::{
-    AgreeItem, CertificateItem, CsrItem, DecapsulateItem, DecryptItem, DeriveItem, EncryptItem,
-    ExportItem, ImportItem, ImportParameters, KeyFilter, MacItem, NewKey, PublicVersion,
-    ReencryptItem, Report, SeenKey, SeenVersion, SignItem, Signable, StoredChain, UnwrapItem,
-    VerifyItem, VerifyMacItem, WrapItem,
+    AgreeItem, CertificateItem, CompromiseReport, CsrItem, DecapsulateItem, DecryptItem,
+    DeriveItem, EncryptItem, ExportItem, ImportItem, ImportParameters, KeyDetails, KeyFilter,
+    MacItem, NewKey, PublicVersion, ReencryptItem, SignItem, Signable, StoredChain, UnwrapItem,
+    VerifyItem, VerifyMacItem, VersionDetails, WrapItem,
 };
 
 pub use access_service::messages as access;
-pub use access_service::{Recovery, Shown};
+pub use access_service::{LoginRequest, RecoveryParameters};
 pub use admission::{
     AdmittedRequest, AuditTarget, BodySource, CompletedRequest, Gateway, IncomingRequest,
     LegacyMetadata, RequestError, RequestIds, RequestOptions, ScreenedRequest,
     TYPED_FORWARDING_FORMAT, UNAUTHENTICATED_BODY_BUDGET,
 };
 pub use audit_service::messages as audit;
-pub use audit_service::{Found, Prune, Reader, Search};
-pub use dispatch::{Dispatcher, Options};
+pub use audit_service::{AuditQuery, AuditReader, PruneRequest, SearchPage};
+pub use dispatch::{Dispatcher, GatewayOptions};
 pub use error::{BodyError, GatewayError};
 pub use forwarding::encoding::{Decoder, Encoded};
 pub use forwarding::envelope::{REQUEST_PREFIX, serve_forwarded};
@@ -59,8 +59,8 @@ pub use forwarding::legacy::{AttemptError, LegacyResponse};
 pub use metadata::{Credential, LegacyEncoder, RequestMetadata, Routing, idempotency_fingerprint};
 pub use metrics::METRICS;
 pub use node::{EncodedFuture, Node, Record, RequestKind, ResponseFuture, TypedRequest};
-pub use pipeline::Consent;
+pub use pipeline::OperatorConsent;
 pub use requests::defaults::default_key;
 pub use requests::registry::kind;
-pub use requests::sealing::{Recipient, Secret, Used};
+pub use requests::sealing::{OperationResult, Recipient, SecretOutput};
 pub use services::Services;

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model_types::{Action, Namespace, NodeId, OperationId};
-use pipeline::{About, IdempotencyKey, Invocation, Origin, Precondition, RequestProgress};
+use pipeline::{
+    IdempotencyKey, Precondition, RequestAttributes, RequestContext, RequestOrigin, RequestProgress,
+};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -102,10 +104,10 @@ impl RequestMetadata {
         }
     }
 
-    pub(crate) fn context(&self, action: Action, edge: NodeId) -> Invocation {
-        Invocation {
+    pub(crate) fn context(&self, action: Action, edge: NodeId) -> RequestContext {
+        RequestContext {
             action,
-            about: About::default(),
+            attributes: RequestAttributes::default(),
             attempt: 1,
             progress: RequestProgress::default(),
             credential: self.credential.to_verifiable(),
@@ -117,7 +119,11 @@ impl RequestMetadata {
             precondition: self.precondition.clone(),
             idempotency: self.idempotency.clone(),
             stale: self.stale,
-            origin: Origin { edge, source: self.source, is_forwarded: self.is_forwarded },
+            origin: RequestOrigin {
+                gateway_node: edge,
+                source: self.source,
+                is_forwarded: self.is_forwarded,
+            },
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Metrics for requests that are forwarded to the leader.
 
-use telemetry::{Counter, Each};
+use telemetry::{Counter, StaticVec};
 
 telemetry::label! {
     /// How an attempt to forward a request ended.
@@ -15,5 +15,5 @@ telemetry::label! {
 telemetry::metrics! {
     /// Attempts to forward a request to another node, by how they ended: `answered`, `not_leader`,
     /// `not_sent`, `unknown`.
-    FORWARDED: Each<Attempt, Counter> = "strongroom_forwarded_total";
+    FORWARDED: StaticVec<Attempt, Counter> = "strongroom_forwarded_total";
 }

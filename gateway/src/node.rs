@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use model_types::{Action, NodeId};
-use pipeline::{About, Ending, Error, Invocation, Nature, Seams};
+use pipeline::{AuditKind, Environment, Error, RemoteOutcome, RequestAttributes, RequestContext};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
@@ -34,14 +34,14 @@ pub enum RequestKind {
 }
 
 impl RequestKind {
-    pub(crate) fn nature(self, action: Action) -> Nature {
+    pub(crate) fn audit_kind(self, action: Action) -> AuditKind {
         match self {
             // Audit a backup like a change, so that its record is committed before any data is
             // sent.
-            Self::Local if action == Action::MakeBackup => Nature::Change,
-            Self::Public | Self::Local | Self::Read => Nature::Read,
-            Self::Use => Nature::Use,
-            Self::Change | Self::Once => Nature::Change,
+            Self::Local if action == Action::MakeBackup => AuditKind::Change,
+            Self::Public | Self::Local | Self::Read => AuditKind::Read,
+            Self::Use => AuditKind::Operation,
+            Self::Change | Self::Once => AuditKind::Change,
         }
     }
 }
@@ -52,8 +52,8 @@ impl RequestKind {
 #[serde(deny_unknown_fields)]
 pub struct Record {
     pub action: Action,
-    pub about: About,
-    pub ending: Ending,
+    pub about: RequestAttributes,
+    pub ending: RemoteOutcome,
 }
 
 impl<N: Node> TypedRequest<N> for Record {
@@ -61,7 +61,11 @@ impl<N: Node> TypedRequest<N> for Record {
     const KIND: RequestKind = RequestKind::Read;
     type Response = u64;
 
-    fn serve<'a>(&'a self, node: &'a N, context: &'a mut Invocation) -> ResponseFuture<'a, u64> {
+    fn serve<'a>(
+        &'a self,
+        node: &'a N,
+        context: &'a mut RequestContext,
+    ) -> ResponseFuture<'a, u64> {
         node.record(self, context)
     }
 }
@@ -76,7 +80,7 @@ impl<N: Node> TypedRequest<N> for CatchUp {
     const KIND: RequestKind = RequestKind::Read;
     type Response = u64;
 
-    fn serve<'a>(&'a self, node: &'a N, _: &'a mut Invocation) -> ResponseFuture<'a, u64> {
+    fn serve<'a>(&'a self, node: &'a N, _: &'a mut RequestContext) -> ResponseFuture<'a, u64> {
         node.barrier()
     }
 }
@@ -89,8 +93,8 @@ pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
     type Response: DeserializeOwned + Serialize + Send;
 
     /// The request's resource, and the other attributes that access policies evaluate.
-    fn about(&self) -> About {
-        About::default()
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::default()
     }
 
     /// For a login, the credential to screen against guessing. It is usually in the request body.
@@ -106,7 +110,7 @@ pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
     fn serve<'a>(
         &'a self,
         node: &'a N,
-        context: &'a mut Invocation,
+        context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, Self::Response>;
 }
 
@@ -127,7 +131,7 @@ pub trait Node: Clone + Send + Sync + 'static {
     fn api_address(&self, node: NodeId) -> Option<String>;
 
     /// The injected clock and RNG, from which request and operation ids are generated.
-    fn seams(&self) -> &Seams;
+    fn environment(&self) -> &Environment;
 
     /// Whether the local, possibly stale state accepts a credential. Never use this to grant
     /// access.
@@ -152,7 +156,7 @@ pub trait Node: Clone + Send + Sync + 'static {
     fn record<'a>(
         &'a self,
         record: &'a Record,
-        context: &'a mut Invocation,
+        context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, u64>;
 
     /// Counts a rejected unauthenticated request for the audit log.
@@ -162,7 +166,7 @@ pub trait Node: Clone + Send + Sync + 'static {
     fn was_removed(&self) -> bool;
 
     /// The time since this node last had contact with a leader, or `None` if it never had any.
-    fn led_ago(&self) -> Option<Duration>;
+    fn leader_contact_age(&self) -> Option<Duration>;
 
-    fn serve<'a>(&'a self, body: Decoder<'a>, context: Invocation) -> EncodedFuture<'a>;
+    fn serve<'a>(&'a self, body: Decoder<'a>, context: RequestContext) -> EncodedFuture<'a>;
 }

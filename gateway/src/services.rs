@@ -3,13 +3,14 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use access_service::Access;
-use audit_service::Ledger;
+use access_service::AccessService;
+use audit_service::AuditService;
 use cluster_service::ClusterServices;
-use key_service::Keys;
+use key_service::KeyService;
 use model_types::NodeId;
 use pipeline::{
-    AuditRecorder, CallerRequests, Credential, Error, Invocation, LocalState, Pipeline, Seams,
+    AuditRecorder, CallerRequests, Credential, Environment, Error, LocalState, Pipeline,
+    RequestContext,
 };
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -24,20 +25,20 @@ pub struct Services {
     pub(crate) local: LocalState,
     pub(crate) requests: CallerRequests,
     pub(crate) recorder: AuditRecorder,
-    pub(crate) keys: Keys,
-    pub(crate) access: Access,
+    pub(crate) keys: KeyService,
+    pub(crate) access: AccessService,
     pub(crate) cluster: ClusterServices,
-    pub(crate) audit: Ledger,
+    pub(crate) audit: AuditService,
 }
 
 impl Services {
     /// Bundles the services. They are private from here on, so protocols must use the dispatcher.
     pub fn new(
         pipeline: &Pipeline,
-        keys: Keys,
-        access: Access,
+        keys: KeyService,
+        access: AccessService,
         cluster: ClusterServices,
-        audit: Ledger,
+        audit: AuditService,
     ) -> Self {
         Self {
             local: pipeline.local.clone(),
@@ -52,9 +53,9 @@ impl Services {
 
     /// If the caller's JWT has an unknown signing key, fetches the issuer's keys. Returns whether
     /// there are new ones.
-    pub(crate) async fn refresh_issuer_keys(&self, context: &mut Invocation) -> bool {
+    pub(crate) async fn refresh_issuer_keys(&self, context: &mut RequestContext) -> bool {
         match context.progress.take_issuer_to_refresh() {
-            Some(issuer) => self.access.look_for_key(&issuer).await,
+            Some(issuer) => self.access.refresh_for_unknown_key(&issuer).await,
             None => false,
         }
     }
@@ -73,8 +74,8 @@ impl Node for Services {
         self.local.api_address(node)
     }
 
-    fn seams(&self) -> &Seams {
-        self.local.seams()
+    fn environment(&self) -> &Environment {
+        self.local.environment()
     }
 
     fn knows(&self, credential: &Credential) -> bool {
@@ -92,13 +93,13 @@ impl Node for Services {
     fn record<'a>(
         &'a self,
         record: &'a Record,
-        context: &'a mut Invocation,
+        context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, u64> {
         let Record { action, about, ending } = record;
         // The audit record describes the caller's original request.
         context.action = *action;
-        context.about = about.clone();
-        let kind = registry::kind(*action).nature(*action);
+        context.attributes = about.clone();
+        let kind = registry::kind(*action).audit_kind(*action);
         Box::pin(async move {
             match self.recorder.record_remote(context, kind, ending).await {
                 Err(Error::Unauthenticated) if self.refresh_issuer_keys(context).await => {
@@ -118,22 +119,22 @@ impl Node for Services {
     }
 
     fn applied(&self, index: u64, until: Instant) -> ResponseFuture<'_, ()> {
-        Box::pin(self.local.applied(index, until))
+        Box::pin(self.local.wait_applied(index, until))
     }
 
     fn count_unauthenticated(&self, source: Option<IpAddr>) {
-        self.recorder.counts().stranger(source);
+        self.recorder.counts().count_unauthenticated(source);
     }
 
     fn was_removed(&self) -> bool {
-        self.cluster.condition.outside().is_some()
+        self.cluster.condition.exclusion_reason().is_some()
     }
 
-    fn led_ago(&self) -> Option<Duration> {
-        self.local.led_ago()
+    fn leader_contact_age(&self) -> Option<Duration> {
+        self.local.time_since_leader_contact()
     }
 
-    fn serve<'a>(&'a self, body: Decoder<'a>, context: Invocation) -> EncodedFuture<'a> {
+    fn serve<'a>(&'a self, body: Decoder<'a>, context: RequestContext) -> EncodedFuture<'a> {
         registry::serve(self, body, context)
     }
 }

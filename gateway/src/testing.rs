@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model_types::{Action, NodeId, OperationId, Version};
-use pipeline::{Error, Invocation, Seams};
+use pipeline::{Environment, Error, RequestContext};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -22,9 +22,9 @@ use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
 use crate::node::{
     CatchUp, EncodedFuture, Node, Record, RequestKind, ResponseFuture, TypedRequest,
 };
-use crate::requests::sealing::{BatchResults, Used};
+use crate::requests::sealing::{BatchResults, OperationResult};
 use crate::requests::{Authenticate, Encrypt};
-use crate::{AdmittedRequest, Credential, Dispatcher, Gateway, Options, RequestMetadata};
+use crate::{AdmittedRequest, Credential, Dispatcher, Gateway, GatewayOptions, RequestMetadata};
 
 /// The only bearer token that the mock nodes accept.
 pub const TOKEN: &str = "t0ken";
@@ -46,7 +46,7 @@ pub fn admitted_request(action: Action) -> AdmittedRequest {
 #[derive(Clone, Debug)]
 pub struct MockNode {
     id: NodeId,
-    seams: Seams,
+    seams: Environment,
     cluster: Arc<MockCluster>,
 }
 
@@ -57,7 +57,7 @@ pub struct MockCluster {
     faults: Mutex<BTreeMap<NodeId, Fault>>,
     legacy: OnceLock<LegacyHandler>,
     /// The executed requests in order, each with the node that executed it.
-    done: Mutex<Vec<(NodeId, Invocation)>>,
+    done: Mutex<Vec<(NodeId, RequestContext)>>,
     /// The time since the last leader contact, which all nodes report.
     led_ago: Mutex<Option<Duration>>,
     /// The nodes that have not replicated [`TOKEN`] yet.
@@ -99,10 +99,13 @@ impl MockCluster {
             audit_log: Mutex::default(),
             unauthenticated: Mutex::default(),
         });
-        let options = Options { leader_wait: LEADER_WAIT, ..Options::default() };
+        let options = GatewayOptions { leader_wait: LEADER_WAIT, ..GatewayOptions::default() };
         let dispatchers = (1..=3).map(|id| {
-            let member =
-                MockNode { id: NodeId(id), seams: Seams::system(), cluster: Arc::clone(&cluster) };
+            let member = MockNode {
+                id: NodeId(id),
+                seams: Environment::system(),
+                cluster: Arc::clone(&cluster),
+            };
             (NodeId(id), Dispatcher::new(member.clone(), Arc::new(member), options))
         });
         assert!(cluster.dispatchers.set(dispatchers.collect()).is_ok(), "they are made once");
@@ -184,13 +187,13 @@ impl MockCluster {
     }
 
     /// The context of the most recently executed request.
-    pub fn last(&self) -> Option<Invocation> {
+    pub fn last(&self) -> Option<RequestContext> {
         self.done.lock().unwrap().last().map(|(_, context)| context.clone())
     }
 }
 
 impl MockNode {
-    fn audit(&self, action: Action, context: &mut Invocation) {
+    fn audit(&self, action: Action, context: &mut RequestContext) {
         if let Some(log) = &mut *self.cluster.audit_log.lock().unwrap() {
             context.progress.leaf = Some(log.len() as u64);
             log.push((self.id, action));
@@ -211,7 +214,7 @@ impl Node for MockNode {
         Some(format!("node-{node}:8443"))
     }
 
-    fn seams(&self) -> &Seams {
+    fn environment(&self) -> &Environment {
         &self.seams
     }
 
@@ -245,7 +248,7 @@ impl Node for MockNode {
     fn record<'a>(
         &'a self,
         record: &'a Record,
-        context: &'a mut Invocation,
+        context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, u64> {
         if !self.knows(&context.credential) {
             return Box::pin(ready(Err(Error::Unauthenticated)));
@@ -262,7 +265,7 @@ impl Node for MockNode {
         false
     }
 
-    fn led_ago(&self) -> Option<Duration> {
+    fn leader_contact_age(&self) -> Option<Duration> {
         *self.cluster.led_ago.lock().unwrap()
     }
 
@@ -273,7 +276,7 @@ impl Node for MockNode {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "nothing else is asked here")]
-    fn serve<'a>(&'a self, body: Decoder<'a>, context: Invocation) -> EncodedFuture<'a> {
+    fn serve<'a>(&'a self, body: Decoder<'a>, context: RequestContext) -> EncodedFuture<'a> {
         let action = context.action;
         match action {
             Action::RotateKey => Box::pin(serve::<_, Change>(self, body, context)),
@@ -341,7 +344,7 @@ macro_rules! mock_requests {
             fn serve<'a>(
                 &'a self,
                 $node: &'a MockNode,
-                $context: &'a mut Invocation,
+                $context: &'a mut RequestContext,
             ) -> ResponseFuture<'a, NodeId> {
                 Box::pin(async move { $serve.await })
             }
@@ -370,7 +373,7 @@ impl TypedRequest<MockNode> for Authenticate {
     fn serve<'a>(
         &'a self,
         node: &'a MockNode,
-        context: &'a mut Invocation,
+        context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, ()> {
         let known = node.knows(&context.credential);
         Box::pin(ready(if known { Ok(()) } else { Err(Error::Unauthenticated) }))
@@ -386,12 +389,12 @@ impl TypedRequest<MockNode> for Encrypt {
     fn serve<'a>(
         &'a self,
         node: &'a MockNode,
-        context: &'a mut Invocation,
+        context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, BatchResults> {
         Box::pin(async move {
             act(node, context)?;
             node.audit(Action::Encrypt, context);
-            let result = || Used {
+            let result = || OperationResult {
                 secret: None,
                 bytes: b"ciphertext".to_vec(),
                 public_key: Vec::new(),
@@ -407,7 +410,7 @@ impl TypedRequest<MockNode> for Encrypt {
 }
 
 /// Records the request as executed if the node is the leader and the credential is valid.
-fn act(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
+fn act(member: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
     if member.cluster.leader.borrow().is_none_or(|(_, leader)| leader != member.id) {
         return Err(Error::NotLeader { leader: None });
     }
@@ -422,15 +425,15 @@ fn act(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
 }
 
 /// Simulates revoking the caller's own token, so that a retry fails authentication.
-fn revoke_own_token(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
+fn revoke_own_token(member: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
     repeated(member, context, Error::Unauthenticated)
 }
 
-fn make_secret(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
+fn make_secret(member: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
     repeated(member, context, Error::AlreadyDone { id: "7f".into() })
 }
 
-fn repeated(member: &MockNode, context: &Invocation, error: Error) -> Result<NodeId, Error> {
+fn repeated(member: &MockNode, context: &RequestContext, error: Error) -> Result<NodeId, Error> {
     let mut done = member.cluster.done.lock().unwrap();
     done.push((member.id, context.clone()));
     if done.len() == 1 { Ok(member.id) } else { Err(error) }
@@ -442,7 +445,7 @@ async fn cut_off() -> Result<NodeId, Error> {
     Err(Error::NotLeader { leader: None })
 }
 
-fn panicked(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
+fn panicked(member: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
     act(member, context)?;
     panic!("in the middle of a request")
 }

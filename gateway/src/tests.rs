@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model_types::{Namespace, NodeId, OperationId};
-use pipeline::{Error, Origin, Precondition};
+use pipeline::{Error, Precondition, RequestOrigin};
 use tokio::time::Instant;
 
 use crate::forwarding::envelope;
@@ -58,15 +58,15 @@ async fn wait_for_first_request(cluster: &MockCluster) {
 }
 
 #[test]
-fn the_first_byte_is_no_older_one() {
+fn the_request_prefix_is_unique() {
     assert!(
-        ![1, cluster_service::LANE_PREFIX, cluster_service::ERRAND_PREFIX]
+        ![1, cluster_service::MESSAGE_PREFIX, cluster_service::RPC_PREFIX]
             .contains(&REQUEST_PREFIX)
     );
 }
 
 #[tokio::test]
-async fn what_a_caller_showed_travels_with_the_request() {
+async fn credential_and_origin_reach_the_leader() {
     let cluster = MockCluster::new(Some(2));
     for node in [1, 2] {
         assert_eq!(send(&cluster, node, &Change {}).await, Ok(NodeId(2)));
@@ -75,7 +75,7 @@ async fn what_a_caller_showed_travels_with_the_request() {
         assert_eq!(received.credential, pipeline::Credential::Bearer { digest });
         assert_eq!(
             received.origin,
-            Origin { edge: NodeId(node), source: sent.source, is_forwarded: true }
+            RequestOrigin { gateway_node: NodeId(node), source: sent.source, is_forwarded: true }
         );
         assert_eq!((received.request_id, received.namespace), (sent.id, sent.namespace));
     }

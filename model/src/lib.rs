@@ -80,6 +80,6 @@ pub(crate) mod at {
     pub(crate) use crate::kek::record_keys::*;
     pub(crate) use crate::keys::record_keys::*;
     pub(crate) use crate::kits::record_keys::*;
-    pub(crate) use crate::machine::deduplication::place::*;
+    pub(crate) use crate::machine::deduplication::record_keys::*;
     pub(crate) use crate::members::record_keys::*;
 }

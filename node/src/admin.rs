@@ -16,12 +16,12 @@ use serde::{Deserialize, Serialize};
 use trust::Operators;
 use wire::{Bytes64, Span};
 
-pub(crate) use client::{AdminClient, AskError};
-pub(crate) use error::Refused;
-pub(crate) use server::{Admin, Ask, BELONGS, Stage, spawn};
+pub(crate) use client::{AdminClient, AdminClientError};
+pub(crate) use error::AdminError;
+pub(crate) use server::{ALREADY_MEMBER, AdminRequest, AdminState, LifecycleState, spawn};
 
 /// The phase of a node that has a member's data, but a different HSM than that member had.
-pub(crate) const REPLACEABLE: &str = "awaiting_replacement";
+pub(crate) const AWAITING_REPLACEMENT: &str = "awaiting_replacement";
 
 /// The phase of a node whose HSM rejected the PIN.
 pub(crate) const AWAITING_PIN: &str = "awaiting_pin";
@@ -55,7 +55,7 @@ pub(crate) struct NodeView {
 
 /// The statement that operators must sign to bootstrap a cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub(crate) struct Unsigned {
+pub(crate) struct BootstrapStatement {
     /// The bytes to sign, in base64.
     pub(crate) statement: String,
     pub(crate) fingerprint: String,
@@ -67,7 +67,7 @@ pub(crate) struct Unsigned {
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Found {
+pub(crate) struct BootstrapRequest {
     /// The operators' Ed25519 public keys, in base64.
     pub(crate) operators: Vec<String>,
     /// The number of operators that must sign a statement.
@@ -83,7 +83,7 @@ pub(crate) struct Found {
 /// The result of bootstrapping a cluster. This is the only time that its bootstrap token is
 /// revealed.
 #[derive(Clone, Deserialize, Serialize)]
-pub(crate) struct Founding {
+pub(crate) struct BootstrapResponse {
     pub(crate) node_id: u64,
     pub(crate) cluster_id: String,
     pub(crate) lineage_id: String,
@@ -98,7 +98,7 @@ pub(crate) struct Founding {
 /// A request from `strongroom init` to take ownership of an automatically bootstrapped cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Claim {
+pub(crate) enum ClaimRequest {
     Look,
     /// Requests the statements to sign in order to make these keys the cluster's operators.
     Prepare {
@@ -113,7 +113,7 @@ pub(crate) enum Claim {
 
 #[derive(Clone, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Claimed {
+pub(crate) enum ClaimResponse {
     Stewardship {
         /// Whether the cluster still uses the temporary operator key generated during bootstrap.
         made: bool,
@@ -125,7 +125,7 @@ pub(crate) enum Claimed {
     },
     ToSign(ToSign),
     Done,
-    Founding(Founding),
+    Founding(BootstrapResponse),
 }
 
 /// The base64 statements that operators must sign. A field is `None` if that statement is not
@@ -171,7 +171,7 @@ pub(crate) struct RecoveredToken {
 
 /// The response to a drain request: whether the node can safely stop.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub(crate) struct Leave {
+pub(crate) struct DrainResponse {
     pub(crate) may_go: bool,
     /// What the node is waiting for, and how to resolve it.
     pub(crate) why: Option<String>,

@@ -66,18 +66,18 @@ pub(crate) enum Command {
     Cluster(cli::Command),
 }
 
-pub(crate) use sysexits::{Ending, Sysexits};
+pub(crate) use sysexits::{ExitKind, Sysexits};
 
 /// Prints help or a usage error, and returns the exit code.
 pub(crate) fn usage(error: &clap::Error) -> ExitCode {
     let code = cli::usage(error);
     // Argument parsing failed, so search the raw arguments for the flag.
     let sysexits = std::env::args_os().any(|argument| argument == "--sysexits");
-    if error.use_stderr() && sysexits { Sysexits { sysexits }.code(Ending::Usage) } else { code }
+    if error.use_stderr() && sysexits { Sysexits { sysexits }.code(ExitKind::Usage) } else { code }
 }
 
 impl Command {
-    pub(crate) fn run(self, global: cli::Global) -> ExitCode {
+    pub(crate) fn run(self, global: cli::GlobalOptions) -> ExitCode {
         use shared::block_on;
         match self {
             Self::Server(server) => server::run(&server),

@@ -22,18 +22,18 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use files::Refused;
+use files::FileErrorKind;
 use key_service::CacheOptions;
 use model::{FORMAT, FORMAT_OLDEST};
-use reader::Reader;
-use values::{Reason, address, bytes, duration, host_name, name_and_address, path, word};
+use reader::ConfigReader;
+use values::{InvalidValue, address, bytes, duration, host_name, name_and_address, path, word};
 
-pub(crate) use backup::Backup;
-pub(crate) use bootstrap::Bootstrap;
+pub(crate) use backup::BackupConfig;
+pub(crate) use bootstrap::BootstrapConfig;
 pub(crate) use endpoint::Endpoint;
-pub(crate) use hsm::{Hsm, Token};
-pub(crate) use log::{Log, LogFormat};
-pub(crate) use proxies::Proxies;
+pub(crate) use hsm::{HsmConfig, Token};
+pub(crate) use log::{LogConfig, LogFormat};
+pub(crate) use proxies::ProxyConfig;
 
 /// The minimum disk reserve. Half of it must fit two log segments.
 const RESERVE_MIN: u64 = 256 << 20;
@@ -42,8 +42,8 @@ const RESERVE_MIN: u64 = 256 << 20;
 const SCRUB_MIN: Duration = Duration::from_mins(1);
 
 /// Upper limits for the size and entry lifetime of the leader's cache of unwrapped keys.
-const CACHED_MAX: usize = 1_000_000;
-const CACHED_FOR_MAX: Duration = Duration::from_hours(24);
+const CACHE_KEYS_MAX: usize = 1_000_000;
+const CACHE_AGE_MAX: Duration = Duration::from_hours(24);
 
 /// A server's complete configuration.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,31 +64,31 @@ pub(crate) struct Config {
     pub(crate) api_idle_timeout: Duration,
     /// How long this node serves stale reads after it last heard from a leader.
     pub(crate) api_stale_max: Duration,
-    pub(crate) api_proxies: Proxies,
-    pub(crate) access: access_control::Access,
+    pub(crate) api_proxies: ProxyConfig,
+    pub(crate) access: access_control::AccessConfig,
     pub(crate) peers: Endpoint,
     /// Peer address overrides by member name, for when all members' addresses changed at once.
     pub(crate) moved: BTreeMap<String, String>,
     pub(crate) admin_listen: SocketAddr,
     /// User-supplied TLS files. If absent, the cluster's own CA issues and renews the certificate.
     pub(crate) tls: Option<TlsFiles>,
-    pub(crate) hsm: Hsm,
+    pub(crate) hsm: HsmConfig,
     /// Limits for the cache of unwrapped keys, which is used while this node is leader.
     pub(crate) cache: CacheOptions,
     pub(crate) raft: RaftTimes,
     /// The disk space to keep free, in bytes. Changes are rejected below it.
     pub(crate) reserve: u64,
-    pub(crate) audit: audit_log::Audit,
+    pub(crate) audit: audit_log::AuditConfig,
     /// The duration of one full pass of the background scan for disk corruption.
     pub(crate) scrub_interval: Duration,
-    pub(crate) backup: Option<Backup>,
+    pub(crate) backup: Option<BackupConfig>,
     /// Automatic bootstrap settings. If absent, the operator runs `init` or `join`.
-    pub(crate) bootstrap: Option<Bootstrap>,
-    pub(crate) log: Log,
+    pub(crate) bootstrap: Option<BootstrapConfig>,
+    pub(crate) log: LogConfig,
 }
 
 /// Configured durations above this are probably typos, and cause a warning.
-const LONG: Duration = Duration::from_hours(28 * 24);
+const SUSPICIOUS_DURATION: Duration = Duration::from_hours(28 * 24);
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct TlsFiles {
@@ -105,13 +105,13 @@ pub(crate) struct RaftTimes {
 
 /// All errors found in a configuration file.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Wrong {
+pub(crate) struct ConfigError {
     file: PathBuf,
     /// Line numbers and messages, sorted by line. Line 0 refers to the file as a whole.
     reasons: Vec<(usize, String)>,
 }
 
-impl fmt::Display for Wrong {
+impl fmt::Display for ConfigError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let file = self.file.display();
         for (position, (line, reason)) in self.reasons.iter().enumerate() {
@@ -128,17 +128,17 @@ impl fmt::Display for Wrong {
 }
 
 /// Lets commands, whose errors are plain messages, use `?` on configuration errors.
-impl From<Wrong> for String {
-    fn from(wrong: Wrong) -> Self {
+impl From<ConfigError> for String {
+    fn from(wrong: ConfigError) -> Self {
         wrong.to_string()
     }
 }
 
 impl Config {
-    pub(crate) fn read(file: &Path) -> Result<Self, Wrong> {
-        let wrong = |reasons| Wrong { file: file.to_path_buf(), reasons };
+    pub(crate) fn read(file: &Path) -> Result<Self, ConfigError> {
+        let wrong = |reasons| ConfigError { file: file.to_path_buf(), reasons };
         let text = files::read_text(file)
-            .map_err(|unread| wrong(vec![(0, format!("cannot be read: {}", unread.why))]))?;
+            .map_err(|unread| wrong(vec![(0, format!("cannot be read: {}", unread.kind))]))?;
         let mut config = Self::parse(&text, file).map_err(wrong)?;
         if let (None, Some(zone_file)) = (&config.zone, &config.zone_file) {
             config.zone = zone(zone_file).map_err(|why| wrong(vec![(0, why.to_string())]))?;
@@ -189,12 +189,13 @@ impl Config {
             ("raft.election_max", self.raft.election_max),
             ("storage.scrub_interval", self.scrub_interval),
         ];
-        let long = spans.into_iter().chain(interval).filter(|(_, span)| *span > LONG);
+        let long =
+            spans.into_iter().chain(interval).filter(|(_, span)| *span > SUSPICIOUS_DURATION);
         long.map(|(key, span)| (key, humantime::format_duration(span).to_string())).collect()
     }
 
     fn parse(text: &str, file: &Path) -> Result<Self, Vec<(usize, String)>> {
-        let mut reader = Reader::new(text);
+        let mut reader = ConfigReader::new(text);
         let mut root = reader.root();
 
         let mut node = reader.section(&mut root, "node", true);
@@ -241,12 +242,12 @@ impl Config {
         let mut section = reader.section(&mut root, "cache", false);
         let cache = CacheOptions {
             keys: reader.defaulted(&mut section, "keys", "10000", |text| {
-                let few = |keys: &usize| *keys <= CACHED_MAX;
-                let reason = || format!("must be from 0 to {CACHED_MAX}").into();
+                let few = |keys: &usize| *keys <= CACHE_KEYS_MAX;
+                let reason = || format!("must be from 0 to {CACHE_KEYS_MAX}").into();
                 text.parse().ok().filter(few).ok_or_else(reason)
             }),
             age: reader.defaulted(&mut section, "age", "5m", |text| {
-                let short = |age: &Duration| *age <= CACHED_FOR_MAX;
+                let short = |age: &Duration| *age <= CACHE_AGE_MAX;
                 let reason = "must be a duration up to \"24h\", such as \"5m\"";
                 duration(text).ok().filter(short).ok_or_else(|| reason.into())
             }),
@@ -260,7 +261,7 @@ impl Config {
             election_max: reader.defaulted(&mut section, "election_max", "400ms", duration),
         };
         if raft.election_min >= raft.election_max || raft.heartbeat * 2 > raft.election_min {
-            reader.wrong(
+            reader.add_error(
                 section.line(),
                 "[raft]: `election_min` must be below `election_max` and at least twice `heartbeat`",
             );
@@ -284,7 +285,7 @@ impl Config {
         let access = access_control::read(&mut reader, &mut root, proxy.clone());
         let audit = audit_log::read(&mut reader, &mut root, proxy);
         if audit_log::UNAUDITED && api.as_ref().is_some_and(|it| !it.listen.ip().is_loopback()) {
-            reader.wrong(0, "this build has no audit log, and serves on loopback only");
+            reader.add_error(0, "this build has no audit log, and serves on loopback only");
         }
         let backup = root.has("backup").then(|| backup::read(&mut reader, &mut root));
         let advertise = peers.as_ref().map(|peers| &*peers.advertise);
@@ -341,17 +342,17 @@ impl Config {
 }
 
 /// Reads the zone from a file that an orchestrator writes. A missing or empty file means no zone.
-fn zone(file: &Path) -> Result<Option<String>, Reason> {
+fn zone(file: &Path) -> Result<Option<String>, InvalidValue> {
     let wrong = |why: &dyn fmt::Display| format!("node.zone_file {}: {why}", file.display()).into();
-    match files::read_text(file).map_err(|unread| unread.why) {
+    match files::read_text(file).map_err(|unread| unread.kind) {
         Ok(text) if text.trim().is_empty() => Ok(None),
         Ok(text) => word(text.trim()).map(Some).map_err(|why| wrong(&why)),
-        Err(Refused::Io(error)) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        Err(FileErrorKind::Io(error)) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
         Err(why) => Err(wrong(&why)),
     }
 }
 
-fn format(text: &str) -> Result<u16, Reason> {
+fn format(text: &str) -> Result<u16, InvalidValue> {
     let known = FORMAT_OLDEST..=FORMAT;
     let format = text.parse().ok().filter(|format| known.contains(format));
     format.ok_or_else(|| format!("must be from {FORMAT_OLDEST} to {FORMAT}").into())

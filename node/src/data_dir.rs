@@ -14,7 +14,7 @@ use crate::config::TlsFiles;
 use node_file::FILE;
 
 pub(crate) use error::DataDirError;
-pub(crate) use node_file::{Local, REPLICA};
+pub(crate) use node_file::{LocalMembership, REPLICA};
 
 /// A marker file that exists during an automatic bootstrap or join. After a crash, it causes the
 /// partial data to be discarded.
@@ -23,7 +23,7 @@ const UNFINISHED: &str = "unfinished";
 /// rejoins.
 const FORMER: &str = "former";
 /// The data directory's mode: only the server's user may access the state, log and admin socket.
-const PRIVATE: u32 = 0o700;
+const PRIVATE_MODE: u32 = 0o700;
 
 /// A data directory that this process has locked.
 #[derive(Debug)]
@@ -34,19 +34,19 @@ pub(crate) struct DataDir {
 
 impl DataDir {
     /// Creates the directory if needed, and locks it against other processes.
-    pub(crate) fn hold(path: &Path) -> Result<Self, DataDirError> {
+    pub(crate) fn lock(path: &Path) -> Result<Self, DataDirError> {
         let io = |path: &Path| {
             let path = path.to_path_buf();
             move |source| DataDirError::Io { path, source }
         };
-        DirBuilder::new().recursive(true).mode(PRIVATE).create(path).map_err(io(path))?;
+        DirBuilder::new().recursive(true).mode(PRIVATE_MODE).create(path).map_err(io(path))?;
         let ours = [FILE, "LOCK"].iter().any(|file| path.join(file).exists());
         let mut entries = fs::read_dir(path).map_err(io(path))?;
         if !ours && entries.any(|entry| entry.is_ok_and(|entry| !is_harmless(&entry.file_name()))) {
             return Err(DataDirError::NotOurs(path.to_path_buf()));
         }
         // This fails on a volume that belongs to another user, as with `fsGroup` in Kubernetes.
-        if fs::set_permissions(path, Permissions::from_mode(PRIVATE)).is_err()
+        if fs::set_permissions(path, Permissions::from_mode(PRIVATE_MODE)).is_err()
             && let Err(error) = protect_subfolders(path)
         {
             tracing::warn!(
@@ -70,7 +70,7 @@ impl DataDir {
         }
     }
 
-    pub(crate) fn replica(&self, local: &Local) -> PathBuf {
+    pub(crate) fn replica(&self, local: &LocalMembership) -> PathBuf {
         self.path.join(&local.replica)
     }
 
@@ -80,7 +80,7 @@ impl DataDir {
     }
 
     /// Returns whether the directory shows any trace of a current or earlier cluster membership.
-    pub(crate) fn belonged(&self) -> bool {
+    pub(crate) fn was_ever_member(&self) -> bool {
         let former = |entry: fs::DirEntry| {
             let name = entry.file_name();
             name == FORMER || name == FILE || name.to_string_lossy().contains(".before-")
@@ -91,7 +91,7 @@ impl DataDir {
 
     /// Marks the start of a bootstrap or join. If the node crashes before [`DataDir::finish`], its
     /// partial data is discarded.
-    pub(crate) fn begin(&self) -> Result<(), DataDirError> {
+    pub(crate) fn mark_unfinished(&self) -> Result<(), DataDirError> {
         let path = self.path.join(UNFINISHED);
         let write = || {
             File::create(&path)?.sync_all()?;
@@ -123,7 +123,7 @@ impl DataDir {
 
     /// Moves a removed node's data aside, replacing any earlier copy, so that the node can join
     /// again.
-    pub(crate) fn leave(&self, local: &Local) -> Result<(), DataDirError> {
+    pub(crate) fn leave(&self, local: &LocalMembership) -> Result<(), DataDirError> {
         let former = self.path.join(FORMER);
         let io = |path: &Path| {
             let path = path.to_path_buf();
@@ -132,11 +132,11 @@ impl DataDir {
         if former.exists() {
             fs::remove_dir_all(&former).map_err(io(&former))?;
         }
-        DirBuilder::new().mode(PRIVATE).create(&former).map_err(io(&former))?;
+        DirBuilder::new().mode(PRIVATE_MODE).create(&former).map_err(io(&former))?;
         // Write the `unfinished` marker first: without it, a replica with no `node.json` prevents
         // startup.
         let file = self.path.join(FILE);
-        self.begin()?;
+        self.mark_unfinished()?;
         fs::rename(&file, former.join(FILE)).map_err(io(&file))?;
         let replica = self.replica(local);
         if replica.exists() {
@@ -146,10 +146,10 @@ impl DataDir {
     }
 
     /// Discards a failed bootstrap, returning the directory to its initial state.
-    pub(crate) fn give_up(&self) -> Result<(), DataDirError> {
+    pub(crate) fn discard_bootstrap(&self) -> Result<(), DataDirError> {
         // In this order, a crash leaves either an intact member or partial data that the next start
         // removes.
-        self.begin()?;
+        self.mark_unfinished()?;
         remove(&self.path.join(FILE))?;
         self.clear_unfinished()
     }
@@ -166,7 +166,7 @@ impl DataDir {
     }
 
     /// Saves a copy of the current `node.json` for inspection.
-    pub(crate) fn keep_node_file(&self, local: &Local) -> Result<(), DataDirError> {
+    pub(crate) fn keep_node_file(&self, local: &LocalMembership) -> Result<(), DataDirError> {
         self.keep_node_file_as(&local.cluster.to_string())
     }
 
@@ -177,11 +177,11 @@ impl DataDir {
     }
 
     /// Renames a replica directory that `node.json` no longer refers to. Nothing is deleted.
-    pub(crate) fn retire_replica(&self, local: &Local) -> Result<PathBuf, DataDirError> {
+    pub(crate) fn retire_replica(&self, local: &LocalMembership) -> Result<PathBuf, DataDirError> {
         self.put_aside(local, &local.cluster.to_string())
     }
 
-    fn put_aside(&self, local: &Local, what: &str) -> Result<PathBuf, DataDirError> {
+    fn put_aside(&self, local: &LocalMembership, what: &str) -> Result<PathBuf, DataDirError> {
         let kept = self.path.join(format!("{REPLICA}.before-{what}"));
         match fs::rename(self.replica(local), &kept) {
             Ok(()) => Ok(kept),
@@ -191,7 +191,11 @@ impl DataDir {
 
     /// Switches the node from member `before` to member `now`, and moves the old data aside without
     /// deleting it. The rename of `node.json` is the atomic step.
-    pub(crate) fn succeed(&self, before: &Local, now: &Local) -> Result<PathBuf, DataDirError> {
+    pub(crate) fn replace_member(
+        &self,
+        before: &LocalMembership,
+        now: &LocalMembership,
+    ) -> Result<PathBuf, DataDirError> {
         let was = format!("node-{}", before.node);
         self.keep_node_file_as(&was)?;
         self.write(now)?;
@@ -219,12 +223,12 @@ impl DataDir {
     }
 
     /// Reads `node.json`. Returns `None` if the node has not joined or bootstrapped a cluster.
-    pub(crate) fn read(&self, name: &str) -> Result<Option<Local>, DataDirError> {
-        Local::read(&self.path, name)
+    pub(crate) fn read(&self, name: &str) -> Result<Option<LocalMembership>, DataDirError> {
+        LocalMembership::read(&self.path, name)
     }
 
     /// Durably writes `node.json`, which makes the node a member.
-    pub(crate) fn write(&self, local: &Local) -> Result<(), DataDirError> {
+    pub(crate) fn write(&self, local: &LocalMembership) -> Result<(), DataDirError> {
         local.write(&self.path)
     }
 }
@@ -271,7 +275,7 @@ fn is_harmless(name: &std::ffi::OsStr) -> bool {
 #[cfg(test)]
 mod tests {
     use model_types::{ClusterId, Lineage};
-    use trust::{Operators, Pinned};
+    use trust::{Operators, TrustRoot};
 
     use super::*;
 
@@ -289,18 +293,18 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_and_others_are_refused() {
+    fn node_file_round_trips_and_foreign_directories_are_rejected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("data");
-        let held = DataDir::hold(&path).unwrap();
+        let held = DataDir::lock(&path).unwrap();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o700);
-        assert!(matches!(DataDir::hold(&path), Err(DataDirError::InUse(_))));
+        assert!(matches!(DataDir::lock(&path), Err(DataDirError::InUse(_))));
         assert!(held.read("n1").unwrap().is_none());
-        let local = Local {
+        let local = LocalMembership {
             node: NodeId(3),
             name: "n1".into(),
             cluster: ClusterId([1; 16]),
-            pinned: Pinned {
+            pinned: TrustRoot {
                 lineage: Lineage([2; 16]),
                 operators: Operators { keys: vec![[3; 32]], threshold: 1 },
                 number: 2,
@@ -324,7 +328,7 @@ mod tests {
         let other = dir.path().join("home");
         fs::create_dir(&other).unwrap();
         fs::write(other.join("thesis.tex"), "x").unwrap();
-        assert!(matches!(DataDir::hold(&other), Err(DataDirError::NotOurs(_))));
+        assert!(matches!(DataDir::lock(&other), Err(DataDirError::NotOurs(_))));
         assert_eq!(fs::read_dir(&other).unwrap().count(), 1, "a refusal leaves nothing behind");
     }
 }

@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 /// Restarts this process with the same arguments and environment. Returns only on failure.
-pub(crate) fn again() -> io::Error {
+pub(crate) fn restart() -> io::Error {
     execute(&BTreeMap::new())
 }
 
@@ -63,7 +63,7 @@ mod tests {
         let name = "environment::tests::a_program_that_was_replaced_on_disk_starts_again";
         let output = Command::new(&copy).args(["--exact", name]).env(REPLACED, &copy).output();
         let output = output.unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && said.contains("1 passed"), "{said}");
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        assert!(output.status.success() && stdout.contains("1 passed"), "{stdout}");
     }
 }

@@ -19,7 +19,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
-use crate::config::{Log, LogFormat};
+use crate::config::{LogConfig, LogFormat};
 
 /// The most lines that can be queued for the writer thread.
 const QUEUED_LINES_MAX: usize = 10_000;
@@ -49,7 +49,7 @@ pub(crate) enum LoggingError {
 }
 
 /// Starts logging. Called once.
-pub(crate) fn start(log: &Log) -> Result<(), LoggingError> {
+pub(crate) fn start(log: &LogConfig) -> Result<(), LoggingError> {
     let file = log.file.as_deref().map(LogFile::at).transpose()?;
     let output: Box<dyn Write + Send> = match &file {
         Some(file) => Box::new(file.clone()),
@@ -58,7 +58,7 @@ pub(crate) fn start(log: &Log) -> Result<(), LoggingError> {
     let buffer = NonBlockingBuilder::default().lossy(true).buffered_lines_limit(QUEUED_LINES_MAX);
     let (writer, guard) = buffer.thread_name("log").finish(output);
     if let Some(word) = misspelt(&log.level) {
-        say(format_args!(
+        print_stderr(format_args!(
             "warning: log.level: {word:?} is not a level, so only a module of that name is logged"
         ));
     }
@@ -76,7 +76,7 @@ pub(crate) fn start(log: &Log) -> Result<(), LoggingError> {
 }
 
 /// Flushes the queued lines, with a timeout. Nothing is logged afterwards.
-pub(crate) fn end() {
+pub(crate) fn shutdown() {
     if let Some(logging) = LOGGING.get() {
         let writer = logging.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
         run_with_timeout(move || drop(writer));
@@ -107,14 +107,14 @@ pub(crate) fn reopen() -> Result<(), LoggingError> {
 }
 
 /// Prints a line to stderr and ignores write errors.
-pub(crate) fn say(what: impl std::fmt::Display) {
-    let _ = writeln!(io::stderr(), "{what}");
+pub(crate) fn print_stderr(message: impl std::fmt::Display) {
+    let _ = writeln!(io::stderr(), "{message}");
 }
 
 /// Prints why the node stops. Returns after a timeout if stderr is a full pipe.
-pub(crate) fn say_last(what: impl std::fmt::Display) {
-    let what = what.to_string();
-    run_with_timeout(move || say(what));
+pub(crate) fn print_exit_reason(message: impl std::fmt::Display) {
+    let message = message.to_string();
+    run_with_timeout(move || print_stderr(message));
 }
 
 /// Runs work that may block forever, and waits at most [`FLUSH_TIMEOUT`] for it.
@@ -162,8 +162,8 @@ fn with_current_crate_name(directive: &str) -> String {
 }
 
 /// The reason why the log file cannot be written, if there is one.
-pub(crate) fn trouble() -> Option<String> {
-    LOGGING.get()?.file.as_ref()?.trouble()
+pub(crate) fn write_error() -> Option<String> {
+    LOGGING.get()?.file.as_ref()?.write_error()
 }
 
 /// Finds a directive that is neither a level nor `module=level`. It is probably a misspelt level,
@@ -183,11 +183,11 @@ struct LogFile {
 struct OpenFile {
     file: File,
     /// Whether a failed write left the last line incomplete.
-    is_cut: bool,
+    has_partial_line: bool,
     /// Why the last line was lost.
-    trouble: Option<String>,
+    write_error: Option<String>,
     /// Why the last attempt to reopen the file failed.
-    unreplaced: Option<String>,
+    reopen_error: Option<String>,
 }
 
 impl LogFile {
@@ -202,13 +202,13 @@ impl LogFile {
     fn reopen(&self) -> Result<(), LoggingError> {
         let fresh = OpenFile::at(&self.path);
         let mut open = self.open();
-        *open = fresh.inspect_err(|why| open.unreplaced = Some(why.to_string()))?;
+        *open = fresh.inspect_err(|why| open.reopen_error = Some(why.to_string()))?;
         Ok(())
     }
 
-    fn trouble(&self) -> Option<String> {
+    fn write_error(&self) -> Option<String> {
         let open = self.open();
-        open.trouble.clone().or_else(|| open.unreplaced.clone())
+        open.write_error.clone().or_else(|| open.reopen_error.clone())
     }
 }
 
@@ -216,18 +216,18 @@ impl OpenFile {
     fn at(path: &Path) -> Result<Self, LoggingError> {
         let file = OpenOptions::new().append(true).create(true).mode(0o640).open(path);
         let file = file.map_err(|source| LoggingError::File { path: path.to_owned(), source })?;
-        Ok(Self { file, is_cut: false, trouble: None, unreplaced: None })
+        Ok(Self { file, has_partial_line: false, write_error: None, reopen_error: None })
     }
 
     fn append(&mut self, mut line: &[u8]) -> io::Result<()> {
-        if self.is_cut {
+        if self.has_partial_line {
             self.file.write_all(b"\n")?;
-            self.is_cut = false;
+            self.has_partial_line = false;
         }
         while !line.is_empty() {
             let written = self.file.write(line)?;
             line = &line[written..];
-            self.is_cut = !line.is_empty();
+            self.has_partial_line = !line.is_empty();
         }
         Ok(())
     }
@@ -238,7 +238,7 @@ impl Write for LogFile {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let mut open = self.open();
         let written = open.append(line);
-        open.trouble =
+        open.write_error =
             written.as_ref().err().map(|error| format!("{}: {error}", self.path.display()));
         written.map(|()| line.len())
     }
@@ -259,10 +259,10 @@ mod tests {
         std::fs::remove_dir_all(dir.path()).unwrap();
         log.reopen().unwrap_err();
         log.write_all(b"into the old file\n").unwrap();
-        assert!(log.trouble().is_some());
+        assert!(log.write_error().is_some());
         std::fs::create_dir(dir.path()).unwrap();
         log.reopen().unwrap();
-        assert_eq!(log.trouble(), None);
+        assert_eq!(log.write_error(), None);
     }
 
     #[test]
@@ -286,14 +286,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut log = LogFile::at(&dir.path().join("log")).unwrap();
         log.write_all(b"{\"half\": ").unwrap();
-        log.open().is_cut = true;
+        log.open().has_partial_line = true;
         log.write_all(b"{}\n").unwrap();
         let text = std::fs::read_to_string(dir.path().join("log")).unwrap();
         assert_eq!(text, "{\"half\": \n{}\n");
 
         let mut full = LogFile::at(Path::new("/dev/full")).unwrap();
         assert!(full.write_all(b"x").is_err());
-        assert!(full.open().trouble.as_ref().unwrap().starts_with("/dev/full: No space left"));
+        assert!(full.open().write_error.as_ref().unwrap().starts_with("/dev/full: No space left"));
     }
 
     #[test]

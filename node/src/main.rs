@@ -36,7 +36,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[command(name = "strongroom", version)]
 struct Arguments {
     #[command(flatten)]
-    global: cli::Global,
+    global: cli::GlobalOptions,
     #[command(subcommand)]
     command: Command,
 }
@@ -96,7 +96,7 @@ mod tests {
     /// Clap shares one value between arguments with the same id, even if their flags differ.
     #[test]
     fn no_argument_has_the_id_of_a_global_one_under_another_flag() {
-        let global = <cli::Global as clap::Args>::augment_args(clap::Command::new("global"));
+        let global = <cli::GlobalOptions as clap::Args>::augment_args(clap::Command::new("global"));
         for (path, command) in commands(&program(), "") {
             for own in command.get_arguments() {
                 let same = global.get_arguments().find(|it| it.get_id() == own.get_id());

@@ -2,7 +2,7 @@
 
 mod process;
 
-use telemetry::{Counter, Described, Each, Gauge, Open};
+use telemetry::{AnyMetric, Counter, DynamicVec, Gauge, StaticVec};
 
 telemetry::label! {
     /// Whether the panic was caught.
@@ -11,9 +11,9 @@ telemetry::label! {
 
 telemetry::metrics! {
     /// Panics in the process. An unhandled one (`false`) shuts the node down gracefully.
-    PANICS: Each<Handled, Counter> = "strongroom_panics_total";
+    PANICS: StaticVec<Handled, Counter> = "strongroom_panics_total";
     /// Always 1; the label holds the program's version.
-    BUILD_INFO: Open<Gauge> = "strongroom_build_info" by ["version"];
+    BUILD_INFO: DynamicVec<Gauge> = "strongroom_build_info" by ["version"];
     /// Expiry of the API certificate, in Unix time; for a chain, the earliest expiry.
     CERTIFICATE_EXPIRY: Gauge = "strongroom_certificate_expiry_timestamp_seconds";
     /// Total validity period of the certificate reported by
@@ -21,7 +21,7 @@ telemetry::metrics! {
     CERTIFICATE_LIFETIME: Gauge = "strongroom_certificate_lifetime_seconds";
 }
 
-fn all() -> impl Iterator<Item = &'static dyn Described> {
+fn all() -> impl Iterator<Item = &'static dyn AnyMetric> {
     let crates = [
         access_service::METRICS,
         api::METRICS,
@@ -37,8 +37,8 @@ fn all() -> impl Iterator<Item = &'static dyn Described> {
 }
 
 /// Initializes all metrics. Must be called once, before any is updated.
-pub(crate) fn begin() {
-    all().for_each(Described::begin);
+pub(crate) fn init() {
+    all().for_each(AnyMetric::initialize);
     BUILD_INFO.of(&[env!("CARGO_PKG_VERSION")]).set(true);
 }
 
@@ -52,14 +52,14 @@ pub(crate) fn text() -> String {
 mod tests {
     use std::collections::BTreeSet;
 
-    use telemetry::Description;
+    use telemetry::MetricDescription;
 
     use super::*;
 
     #[test]
     fn the_manual_describes_each_metric_as_its_help_text_does() {
-        let row = |metric: &dyn Described| {
-            let about @ Description { name, kind, labels, .. } = metric.description();
+        let row = |metric: &dyn AnyMetric| {
+            let about @ MetricDescription { name, kind, labels, .. } = metric.description();
             let labels: Vec<_> = labels.iter().map(|label| format!("`{label}`")).collect();
             format!("| `{name}` | {kind} | {} | {} |", labels.join(", "), about.help())
         };

@@ -37,20 +37,20 @@ use tracing::{error, info, warn};
 use crate::commands::Sysexits;
 use crate::config::Config;
 use crate::environment;
-use crate::logging::{self, say_last};
+use crate::logging::{self, print_exit_reason};
 use assemble::assemble;
 use drain::drain;
-use failure::Failure;
-use membership::belong;
-use node::Begin;
-use open::{Opened, open};
-use serve::{Stopped, serve, until_ended};
+use failure::ServerError;
+use membership::wait_for_membership;
+use node::StartMode;
+use open::{OpenedNode, open};
+use serve::{StopReason, serve, wait_for_stop};
 use signals::{end_on_signals, reload_on_hangup, watch_log};
 
 /// The time limit for a graceful shutdown after a panic.
-const AFTER_PANIC: Duration = Duration::from_secs(15);
+const PANIC_DRAIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long shutdown waits for calls in progress in the PKCS#11 module.
-const SLOT: Duration = Duration::from_secs(5);
+const HSM_CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(
     config: Config,
@@ -59,25 +59,25 @@ pub(crate) async fn run(
 ) -> ExitCode {
     let stop = CancellationToken::new();
     tokio::spawn(end_on_panic(panicked.clone(), stop.clone()));
-    let mut living = Box::pin(live(config, sysexits, &stop, &panicked));
-    let lived = panics::contain_future(living.as_mut()).await;
-    let lived = lived.unwrap_or_else(|panicked| Err(Failure::Panicked(panicked.0)));
+    let mut future = Box::pin(run_node(config, sysexits, &stop, &panicked));
+    let result = panics::contain_future(future.as_mut()).await;
+    let result = result.unwrap_or_else(|panicked| Err(ServerError::Panicked(panicked.0)));
     let unhandled = panicked.borrow().clone();
-    let failure = match lived {
-        Ok(Stopped::Told) => match unhandled {
-            Some(what) => Failure::Panicked(what),
+    let failure = match result {
+        Ok(StopReason::Requested) => match unhandled {
+            Some(what) => ServerError::Panicked(what),
             None => return ExitCode::SUCCESS,
         },
-        Ok(Stopped::ShutOut(why)) => Failure::Removed(why),
-        Ok(Stopped::Replaced | Stopped::Removed | Stopped::Stillborn) => {
-            logging::end();
-            Failure::NotAgain(environment::again())
+        Ok(StopReason::RemovedPermanently(why)) => ServerError::Removed(why),
+        Ok(StopReason::Replaced | StopReason::Removed | StopReason::BootstrapAbandoned) => {
+            logging::shutdown();
+            ServerError::Restart(environment::restart())
         }
         Err(failure) => failure,
     };
     error!(why = %failure, "the server stops");
-    say_last(format_args!("strongroom server: {failure}"));
-    sysexits.code(failure.ending())
+    print_exit_reason(format_args!("strongroom server: {failure}"));
+    sysexits.code(failure.exit_kind())
 }
 
 async fn end_on_panic(mut panicked: watch::Receiver<Option<String>>, stop: CancellationToken) {
@@ -86,63 +86,63 @@ async fn end_on_panic(mut panicked: watch::Receiver<Option<String>>, stop: Cance
     }
 }
 
-async fn live(
+async fn run_node(
     config: Config,
     sysexits: Sysexits,
     stop: &CancellationToken,
     panicked: &watch::Receiver<Option<String>>,
-) -> Result<Stopped, Failure> {
+) -> Result<StopReason, ServerError> {
     end_on_signals(stop)?;
-    let Some(opened) = open(config, stop).await? else { return Ok(Stopped::Told) };
+    let Some(opened) = open(config, stop).await? else { return Ok(StopReason::Requested) };
     let slot = opened.node.slot.clone();
-    let lived = Box::pin(serve_as_member(opened, sysexits, stop, panicked)).await;
+    let result = Box::pin(serve_as_member(opened, sysexits, stop, panicked)).await;
     // Close the HSM on every exit path: exiting while a thread is inside a PKCS#11 module can crash
     // the process.
-    let _ = timeout(SLOT, slot.close()).await;
-    lived
+    let _ = timeout(HSM_CLOSE_TIMEOUT, slot.close()).await;
+    result
 }
 
 async fn serve_as_member(
-    opened: Opened,
+    opened: OpenedNode,
     sysexits: Sysexits,
     stop: &CancellationToken,
     panicked: &watch::Receiver<Option<String>>,
-) -> Result<Stopped, Failure> {
-    let Opened { node, local, api, peers, mut asked } = opened;
+) -> Result<StopReason, ServerError> {
+    let OpenedNode { node, local, api, peers, requests: mut asked } = opened;
     reload_on_hangup(node.config.clone(), node.certificate.clone(), node.warnings.clone())?;
     tokio::spawn(watch_log(node.warnings.clone(), stop.clone()));
     let begin = match local {
-        Some(local) => Some(Begin::Resume(local)),
-        None => belong(&node, (&api, &peers), &mut asked, stop).await?,
+        Some(local) => Some(StartMode::Resume(local)),
+        None => wait_for_membership(&node, (&api, &peers), &mut asked, stop).await?,
     };
-    let Some(begin) = begin else { return Ok(Stopped::Told) };
+    let Some(begin) = begin else { return Ok(StopReason::Requested) };
     let member = assemble(&node, begin, peers).await?;
     let running = serve(&node, &member, api)?;
     let stopped = {
-        let living = pin!(until_ended(&node, &member, asked, sysexits, stop));
-        match panics::contain_future(living).await {
+        let future = pin!(wait_for_stop(&node, &member, asked, sysexits, stop));
+        match panics::contain_future(future).await {
             // After a fatal replica error, skip the drain and stop as if crashed.
             Ok(ended) => Ok(ended?),
-            Err(panicked) => Err(Failure::Panicked(panicked.0)),
+            Err(panicked) => Err(ServerError::Panicked(panicked.0)),
         }
     };
     let local = member.local.clone();
     let draining = drain(node.slot.clone(), member, running);
     if stopped.is_err() || panicked.borrow().is_some() {
         // Bound the drain, which could wait forever for the task that panicked.
-        let _ = timeout(AFTER_PANIC, draining).await;
+        let _ = timeout(PANIC_DRAIN_TIMEOUT, draining).await;
     } else {
         draining.await;
     }
     let stopped = stopped?;
     match stopped {
-        Stopped::Told | Stopped::Replaced | Stopped::ShutOut(_) => {}
-        Stopped::Removed => {
+        StopReason::Requested | StopReason::Replaced | StopReason::RemovedPermanently(_) => {}
+        StopReason::Removed => {
             node.dir.leave(&local)?;
             info!(node = %local.node, "this node was removed: its data is put aside, and it joins anew");
         }
-        Stopped::Stillborn => {
-            node.dir.give_up()?;
+        StopReason::BootstrapAbandoned => {
+            node.dir.discard_bootstrap()?;
             warn!(
                 cluster = %local.cluster,
                 "a volume was lost during bootstrap, before the cluster was used: it is given \

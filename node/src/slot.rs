@@ -3,13 +3,13 @@
 mod pin;
 mod pin_file;
 
-use hsm::{HsmError, NodeKeys, OpenError, Pkcs11Config, RefusedPin, Slot, TokenConfig};
+use hsm::{HsmError, NodeKeys, OpenError, Pkcs11Config, RejectedPinPolicy, Slot, TokenConfig};
 use thiserror::Error;
 use tokio::task::JoinError;
 use wire::HsmKind;
 
 use crate::config::{Config, Token};
-use pin::Pin;
+use pin::TokenPin;
 pub(crate) use pin_file::PinFileWatch;
 
 #[derive(Debug, Error)]
@@ -36,12 +36,12 @@ impl SlotError {
 /// Opens the HSM slot with a single login attempt, and loads the node's keys, generating them if
 /// missing.
 pub(crate) async fn open(config: &Config) -> Result<(Slot, NodeKeys), SlotError> {
-    open_with(config, RefusedPin::Withhold).await
+    open_with(config, RejectedPinPolicy::Withhold).await
 }
 
 pub(crate) async fn open_with(
     config: &Config,
-    refused_pin: RefusedPin,
+    refused_pin: RejectedPinPolicy,
 ) -> Result<(Slot, NodeKeys), SlotError> {
     let slot = log_in(config, refused_pin).await?;
     match slot.node_keys(&config.name).await {
@@ -66,16 +66,19 @@ pub(crate) async fn with<T, E: From<SlotError>>(
 }
 
 /// Opens the HSM slot with a single login attempt, without creating any keys.
-pub(crate) async fn log_in(config: &Config, refused_pin: RefusedPin) -> Result<Slot, SlotError> {
+pub(crate) async fn log_in(
+    config: &Config,
+    refused_pin: RejectedPinPolicy,
+) -> Result<Slot, SlotError> {
     let (token, remark) = token(config, refused_pin)?;
-    let options = hsm::Options {
+    let options = hsm::PoolOptions {
         workers: config.hsm.workers,
         deadline: config.hsm.deadline,
-        ..hsm::Options::default()
+        ..hsm::PoolOptions::default()
     };
     let opened = tokio::task::spawn_blocking(move || Slot::open(token, options)).await??;
     Ok(match remark {
-        Some(remark) => opened.remarked(remark),
+        Some(remark) => opened.with_remark(remark),
         None => opened,
     })
 }
@@ -90,18 +93,25 @@ pub(crate) fn kind(config: &Config) -> HsmKind {
 /// Returns the configured token's settings, and an optional warning to show in `status`.
 pub(crate) fn token(
     config: &Config,
-    refused_pin: RefusedPin,
+    refused_pin: RejectedPinPolicy,
 ) -> Result<(TokenConfig, Option<&'static str>), OpenError> {
     Ok(match config.hsm.token.clone() {
         Token::Embedded { path, pin_file, own_pin_file } => {
-            let Pin { pin, own } = pin::of_token(&path, &pin_file, own_pin_file.as_deref())?;
+            let TokenPin { pin, own } = pin::resolve(&path, &pin_file, own_pin_file.as_deref())?;
             let remark = own.then_some("ITS PIN IS IN THE SAME VOLUME");
             (TokenConfig::Embedded { path, pin }, remark)
         }
         Token::Pkcs11 { module, token_label, serial, pin, accept } => {
             let tries = config.data_dir.clone();
-            let token =
-                Pkcs11Config { module, token_label, serial, pin, tries, refused_pin, accept };
+            let token = Pkcs11Config {
+                module,
+                token_label,
+                serial,
+                pin,
+                pin_history_dir: tries,
+                refused_pin,
+                accept,
+            };
             (TokenConfig::Pkcs11(token), None)
         }
     })

@@ -7,7 +7,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use files::Unread;
+use files::FileReadError;
 use rustls::ServerConfig;
 use rustls::crypto::aws_lc_rs;
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -16,14 +16,14 @@ use rustls_pki_types::pem::{self, PemObject};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 
-use self::possession::Possession;
+use self::possession::PossessionVerifier;
 use crate::metrics::{CERTIFICATE_EXPIRY, CERTIFICATE_LIFETIME};
 
 /// An error from loading or generating the API's TLS certificate.
 #[derive(Debug, Error)]
 pub(crate) enum CertificateError {
     #[error(transparent)]
-    File(#[from] Unread),
+    File(#[from] FileReadError),
     #[error("{} and {}: {source}", certificate.display(), key.display())]
     Pair { certificate: PathBuf, key: PathBuf, source: Box<CertificateError> },
     #[error("the certificate is not PEM: {0}")]
@@ -33,20 +33,20 @@ pub(crate) enum CertificateError {
     #[error(transparent)]
     Tls(#[from] rustls::Error),
     #[error(transparent)]
-    Made(#[from] rcgen::Error),
+    Generate(#[from] rcgen::Error),
 }
 
 /// A shared, replaceable handle to the API's current TLS certificate.
 #[derive(Clone)]
-pub(crate) struct Certificate(Arc<RwLock<Arc<CertifiedKey>>>);
+pub(crate) struct ApiCertificate(Arc<RwLock<Arc<CertifiedKey>>>);
 
-impl fmt::Debug for Certificate {
+impl fmt::Debug for ApiCertificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Certificate(..)")
     }
 }
 
-impl Certificate {
+impl ApiCertificate {
     /// Generates a self-signed certificate, used for health checks until the node belongs to a
     /// cluster.
     pub(crate) fn provisional(name: &str) -> Result<Self, CertificateError> {
@@ -57,7 +57,7 @@ impl Certificate {
 
     pub(crate) fn from_files(certificate: &Path, key: &Path) -> Result<Self, CertificateError> {
         let key = read(certificate, key)?;
-        publish(&key);
+        update_expiry_metrics(&key);
         Ok(Self(Arc::new(RwLock::new(Arc::new(key)))))
     }
 
@@ -88,7 +88,7 @@ impl Certificate {
         wants_certificates: W,
     ) -> Result<impl Fn() -> ServerConfig + use<W>, CertificateError> {
         let provider = Arc::new(aws_lc_rs::default_provider());
-        let possession = Possession(provider.signature_verification_algorithms);
+        let possession = PossessionVerifier(provider.signature_verification_algorithms);
         let builder =
             ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
         // Use separate session caches: a client that resumed an older session would never be asked
@@ -109,18 +109,18 @@ impl Certificate {
     }
 
     fn set(&self, key: CertifiedKey) {
-        publish(&key);
+        update_expiry_metrics(&key);
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(key);
     }
 }
 
-impl ResolvesServerCert for Certificate {
+impl ResolvesServerCert for ApiCertificate {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         Some(Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner)))
     }
 }
 
-fn publish(key: &CertifiedKey) {
+fn update_expiry_metrics(key: &CertifiedKey) {
     if let Some((ends, lifetime)) = expiry(&key.cert) {
         CERTIFICATE_EXPIRY.set(ends);
         CERTIFICATE_LIFETIME.set(lifetime);
@@ -141,8 +141,8 @@ fn expiry(chain: &[CertificateDer<'_>]) -> Option<(u64, u64)> {
 
 fn read(certificate: &Path, key: &Path) -> Result<CertifiedKey, CertificateError> {
     let chain = files::pem::certificates(&files::read(certificate)?);
-    let chain = chain.map_err(|why| why.at(certificate))?;
-    let private = files::pem::private_key(&files::read(key)?).map_err(|why| why.at(key))?;
+    let chain = chain.map_err(|why| why.with_path(certificate))?;
+    let private = files::pem::private_key(&files::read(key)?).map_err(|why| why.with_path(key))?;
     certified(&chain, &private).map_err(|source| CertificateError::Pair {
         certificate: certificate.to_path_buf(),
         key: key.to_path_buf(),

@@ -10,7 +10,7 @@ use crate::metrics::{Handled, PANICS};
 
 /// Name prefixes of threads whose panics count as handled, because the thread is replaced or its
 /// caller gets an error.
-const REPLACED: [&str; 2] = ["hsm-worker", "sled-io-"];
+const SUPERVISED_THREADS: [&str; 2] = ["hsm-worker", "sled-io-"];
 
 /// Installs the panic hook, and returns a receiver for the first unhandled panic's message.
 pub(crate) fn watch() -> watch::Receiver<Option<String>> {
@@ -18,7 +18,8 @@ pub(crate) fn watch() -> watch::Receiver<Option<String>> {
     std::panic::set_hook(Box::new(move |panic| {
         let thread = thread::current();
         let thread = thread.name().unwrap_or("unnamed");
-        let handled = panics::is_contained() || REPLACED.iter().any(|it| thread.starts_with(it));
+        let handled =
+            panics::is_contained() || SUPERVISED_THREADS.iter().any(|it| thread.starts_with(it));
         let what = described(panic);
         PANICS[if handled { Handled::Yes } else { Handled::No }].inc();
         error!(what, thread, handled, "the program panicked: please report it");
@@ -34,8 +35,8 @@ pub(crate) fn watch() -> watch::Receiver<Option<String>> {
 }
 
 fn described(panic: &PanicHookInfo<'_>) -> String {
-    let said = panic.payload_as_str().unwrap_or("nothing");
-    panic.location().map_or_else(|| said.to_owned(), |place| format!("{said} ({place})"))
+    let message = panic.payload_as_str().unwrap_or("nothing");
+    panic.location().map_or_else(|| message.to_owned(), |place| format!("{message} ({place})"))
 }
 
 #[cfg(test)]
@@ -44,19 +45,20 @@ mod tests {
 
     /// The panic hook is global to the process, so all cases must be in one test.
     #[test]
-    fn the_first_panic_that_nobody_handles_is_told() {
+    fn first_unhandled_panic_is_reported() {
         let before = std::panic::take_hook();
         let seen = watch();
         let contained = panics::contain(|| panic!("contained"));
         assert!(contained.is_err() && seen.borrow().is_none());
         let worker = thread::Builder::new().name("hsm-worker".into()).spawn(|| panic!("a worker"));
         assert!(worker.unwrap().join().is_err() && seen.borrow().is_none());
-        for said in ["first", "second"] {
-            let task = thread::Builder::new().name("task".into()).spawn(move || panic!("{said}"));
+        for message in ["first", "second"] {
+            let task =
+                thread::Builder::new().name("task".into()).spawn(move || panic!("{message}"));
             assert!(task.unwrap().join().is_err());
         }
-        let told = seen.borrow().clone().unwrap();
+        let reported = seen.borrow().clone().unwrap();
         std::panic::set_hook(before);
-        assert!(told.starts_with("first (node/src/unhandled.rs:"), "{told}");
+        assert!(reported.starts_with("first (node/src/unhandled.rs:"), "{reported}");
     }
 }

@@ -5,58 +5,60 @@ mod generational;
 
 use std::sync::Arc;
 
-use model::{Account, Broken, Holder, Issuer, IssuerBody, Principal, Records, TokenDetails, view};
+use model::{
+    Account, Issuer, IssuerBody, Principal, Records, RoleHolder, StateReadError, TokenDetails, view,
+};
 use model_types::{Name, Revision, Scope, TokenId};
-use policy::{Policy, Rules, Verdicts};
+use policy::{Policy, Rules, VerdictCache};
 
-use crate::authn::caller::{Holdings, Verified};
-use crate::cache::generational::Memo;
+use crate::authn::caller::{DirectRoles, VerifiedCredential};
+use crate::cache::generational::BoundedCache;
 
 #[derive(Debug)]
-pub(crate) struct Derived {
+pub(crate) struct AuthorizationCache {
     /// A token's details and Cedar principal never change, so these entries need no revision.
-    pub(crate) tokens: Memo<TokenId, (Arc<TokenDetails>, Arc<policy::Caller>)>,
+    pub(crate) tokens: BoundedCache<TokenId, (Arc<TokenDetails>, Arc<policy::Caller>)>,
     /// Verified credentials, keyed by the digest of the JWT or certificate chain.
-    pub(crate) credentials: Memo<[u8; 32], Arc<Verified>>,
-    pub(crate) verdicts: Verdicts,
-    holdings: Memo<Principal, (Revision, Arc<Holdings>)>,
-    issuers: Memo<Name, (Revision, Arc<IssuerBody>)>,
-    rules: Memo<Scope, Arc<Rules>>,
+    pub(crate) credentials: BoundedCache<[u8; 32], Arc<VerifiedCredential>>,
+    pub(crate) verdicts: VerdictCache,
+    bound_roles: BoundedCache<Principal, (Revision, Arc<DirectRoles>)>,
+    issuers: BoundedCache<Name, (Revision, Arc<IssuerBody>)>,
+    rules: BoundedCache<Scope, Arc<Rules>>,
 }
 
-impl Default for Derived {
+impl Default for AuthorizationCache {
     fn default() -> Self {
         Self {
-            tokens: Memo::new(50_000),
-            credentials: Memo::new(50_000),
-            verdicts: Verdicts::default(),
-            holdings: Memo::new(50_000),
-            issuers: Memo::new(128),
-            rules: Memo::new(4_096),
+            tokens: BoundedCache::new(50_000),
+            credentials: BoundedCache::new(50_000),
+            verdicts: VerdictCache::default(),
+            bound_roles: BoundedCache::new(50_000),
+            issuers: BoundedCache::new(128),
+            rules: BoundedCache::new(4_096),
         }
     }
 }
 
-impl Derived {
-    pub(crate) fn holdings(
+impl AuthorizationCache {
+    pub(crate) fn bound_roles(
         &self,
         records: &impl Records,
         principal: &Principal,
         Account { revision, .. }: Account,
-    ) -> Result<Arc<Holdings>, Broken> {
-        if let Some((_, known)) = self.holdings.get(principal).filter(|it| it.0 == revision) {
+    ) -> Result<Arc<DirectRoles>, StateReadError> {
+        if let Some((_, known)) = self.bound_roles.get(principal).filter(|it| it.0 == revision) {
             return Ok(known);
         }
-        let bindings = view::bindings_of(records, &Holder::Principal(principal.clone()))?;
-        let holdings = bindings.into_iter().map(|it| (it.scope, it.role)).collect();
-        Ok(self.holdings.put(principal.clone(), (revision, Arc::new(holdings))).1)
+        let bindings = view::bindings_of(records, &RoleHolder::Principal(principal.clone()))?;
+        let bound_roles = bindings.into_iter().map(|it| (it.scope, it.role)).collect();
+        Ok(self.bound_roles.put(principal.clone(), (revision, Arc::new(bound_roles))).1)
     }
 
     pub(crate) fn issuer(
         &self,
         records: &impl Records,
         issuer: &Issuer,
-    ) -> Result<Arc<IssuerBody>, Broken> {
+    ) -> Result<Arc<IssuerBody>, StateReadError> {
         if let Some((_, known)) =
             self.issuers.get(&issuer.name).filter(|it| it.0 == issuer.revision)
         {
@@ -73,7 +75,7 @@ impl Derived {
         records: &impl Records,
         scope: &Scope,
         revision: Revision,
-    ) -> Result<Arc<Rules>, Broken> {
+    ) -> Result<Arc<Rules>, StateReadError> {
         let before = match self.rules.get(scope) {
             Some(known) if known.revision() == revision => return Ok(known),
             before => before,
@@ -86,7 +88,7 @@ impl Derived {
         };
         let policies = view::policies(records, scope, None, usize::MAX)?.into_iter().map(parsed);
         let groups = view::group_bindings(records, scope)?.into_iter().filter_map(|it| {
-            let Holder::Group(issuer, name) = it.holder else { return None };
+            let RoleHolder::Group(issuer, name) = it.holder else { return None };
             Some((format!("{issuer}/{name}"), it.role))
         });
         let rules = Rules::new(revision, policies.collect(), groups.collect());

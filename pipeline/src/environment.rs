@@ -18,21 +18,21 @@ pub trait Clock: Debug + Send + Sync {
 
 /// A cryptographically secure source of random bytes.
 pub trait Entropy: Debug + Send + Sync {
-    fn fill(&self, bytes: &mut [u8]) -> Result<(), NoEntropy>;
+    fn fill(&self, bytes: &mut [u8]) -> Result<(), EntropyError>;
 }
 
 #[derive(Clone, Debug, Error, PartialEq)]
 #[error("cannot get random bytes from the operating system: {0}")]
-pub struct NoEntropy(pub String);
+pub struct EntropyError(pub String);
 
 /// The injected clock and random number generator of one node.
 #[derive(Clone, Debug)]
-pub struct Seams {
+pub struct Environment {
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
 }
 
-impl Seams {
+impl Environment {
     pub fn new(clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
         Self { clock, entropy }
     }
@@ -46,20 +46,20 @@ impl Seams {
         self.clock.now()
     }
 
-    pub fn id(&self) -> Result<[u8; 16], NoEntropy> {
+    pub fn random_id(&self) -> Result<[u8; 16], EntropyError> {
         let mut id = [0; 16];
         self.entropy.fill(&mut id)?;
         Ok(id)
     }
 
-    pub fn secret(&self) -> Result<Zeroizing<[u8; 32]>, NoEntropy> {
+    pub fn random_secret(&self) -> Result<Zeroizing<[u8; 32]>, EntropyError> {
         let mut secret = Zeroizing::new([0; 32]);
         self.entropy.fill(secret.as_mut())?;
         Ok(secret)
     }
 
-    pub fn operation(&self) -> Result<OperationId, NoEntropy> {
-        self.id().map(OperationId)
+    pub fn new_operation_id(&self) -> Result<OperationId, EntropyError> {
+        self.random_id().map(OperationId)
     }
 }
 
@@ -76,7 +76,7 @@ impl Clock for System {
 
 impl Entropy for System {
     #[expect(clippy::disallowed_methods, reason = "this is where a node gets randomness for ids")]
-    fn fill(&self, bytes: &mut [u8]) -> Result<(), NoEntropy> {
-        getrandom::fill(bytes).map_err(|error| NoEntropy(error.to_string()))
+    fn fill(&self, bytes: &mut [u8]) -> Result<(), EntropyError> {
+        getrandom::fill(bytes).map_err(|error| EntropyError(error.to_string()))
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use self::detail::{EntityKind, ErrorDetail, ErrorMessage};
-use crate::NoEntropy;
+use crate::EntropyError;
 
 /// Why a request failed. Unless a variant says otherwise, the request had no effect.
 #[derive(Clone, Debug, Deserialize, Error, PartialEq, Serialize)]
@@ -96,8 +96,8 @@ pub enum Error {
     IssuerUnavailable,
 }
 
-impl From<model::Broken> for Error {
-    fn from(broken: model::Broken) -> Self {
+impl From<model::StateReadError> for Error {
+    fn from(broken: model::StateReadError) -> Self {
         Self::Internal(broken.to_string())
     }
 }
@@ -124,8 +124,8 @@ impl From<ProposeError> for Error {
     }
 }
 
-impl From<NoEntropy> for Error {
-    fn from(error: NoEntropy) -> Self {
+impl From<EntropyError> for Error {
+    fn from(error: EntropyError) -> Self {
         Self::Internal(error.to_string())
     }
 }
@@ -136,7 +136,7 @@ impl From<Reject> for Error {
             Reject::AlreadyExists(what) => Self::AlreadyExists(ErrorMessage::parse_entity(what)),
             Reject::NotFound(what) => Self::NotFound(ErrorMessage::parse_entity(what)),
             Reject::RevisionMismatch { .. } => Self::RevisionMismatch,
-            Reject::WrongKeyState { state } => Self::of_key_state(state),
+            Reject::WrongKeyState { state } => Self::wrong_key_state(state),
             Reject::WrongState(why) => Self::WrongState(ErrorMessage::parse_version_state(why)),
             Reject::Invalid(why) => Self::Invalid(why.into()),
             Reject::IdempotencyKeyReused => Self::IdempotencyKeyReused,
@@ -197,21 +197,21 @@ impl Error {
     }
 
     /// Whether the audit log records this error with the outcome `denied`.
-    pub fn denies(&self) -> bool {
+    pub fn is_denial(&self) -> bool {
         matches!(self.reason(), Some("forbidden" | "frozen"))
     }
 
     /// The error for an operation that a key's lifecycle state does not allow. The message says how
     /// to proceed.
-    pub fn of_key_state(state: KeyState) -> Self {
-        let state = state.word();
-        Self::WrongState(state.refusal("the key").into())
+    pub fn wrong_key_state(state: KeyState) -> Self {
+        let state = state.kind();
+        Self::WrongState(state.rejection_message("the key").into())
             .with_detail(ErrorDetail::KeyState { state, version: None })
     }
 
     /// The error for an operation that the lifecycle state of a key version does not allow.
     pub fn wrong_version_state(version: Version, state: State) -> Self {
-        Self::WrongState(state.refusal(&format!("version {version}")).into())
+        Self::WrongState(state.rejection_message(&format!("version {version}")).into())
             .with_detail(ErrorDetail::KeyState { state, version: Some(version) })
     }
 

@@ -12,9 +12,10 @@ use std::sync::Arc;
 use model_types::Lineage;
 use raft_store::Replica;
 
-use crate::audit::committer::Release;
+use crate::audit::committer::AuditCommitter;
 use crate::{
-    AuditRecorder, CallerRequests, CryptoOperations, LocalState, NodeInfo, Seams, SystemChanges,
+    AuditRecorder, CallerRequests, CryptoOperations, Environment, LocalState, NodeInfo,
+    SystemChanges,
 };
 
 /// All capability handles of one node. Handles are cheap to clone, and none exposes the Raft replica.
@@ -28,9 +29,15 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
-    pub fn new(replica: Replica, node: NodeInfo, lineage: Lineage, seams: Seams) -> Self {
-        let committer = Release::new(replica.clone(), seams.clone(), node.id);
-        let local = LocalState::new(replica, node, lineage, seams, Arc::clone(&committer.recent));
+    pub fn new(
+        replica: Replica,
+        node: NodeInfo,
+        lineage: Lineage,
+        environment: Environment,
+    ) -> Self {
+        let committer = AuditCommitter::new(replica.clone(), environment.clone(), node.id);
+        let local =
+            LocalState::new(replica, node, lineage, environment, Arc::clone(&committer.recent));
         let system = SystemChanges {
             local: local.clone(),
             committer: Arc::clone(&committer),

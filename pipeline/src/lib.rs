@@ -1,13 +1,13 @@
 //! The request pipeline: authenticate the caller, authorize the request, commit the outcome.
 //!
-//! Every request starts as an [`Invocation`]. The pipeline opens one consistent view of the
+//! Every request starts as an [`RequestContext`]. The pipeline opens one consistent view of the
 //! replicated state, authenticates and authorizes the caller on it, and lets the service read what
 //! it needs from the same view. The result is a [`Permit`], which is consumed by what it permits.
 //!
 //! Reads wait for a Raft read barrier. Changes and cryptographic operations use optimistic
 //! concurrency control: their log entry carries the decision's read set, the state machine
 //! validates it, and [`ConflictRetry`] has the request served again if it is out of date. The
-//! result of a cryptographic operation stays inside a [`Held`] until its audit record is committed.
+//! result of a cryptographic operation stays inside a [`PendingResult`] until its audit record is committed.
 //!
 //! [`Pipeline`] lists the capability handles. A service receives only those that it needs.
 //!
@@ -28,39 +28,42 @@ mod node;
 mod request;
 mod retry;
 
-pub use audit::counts::Counts;
-pub use audit::pending_result::Held;
-pub use audit::plan::Nature;
+pub use audit::counts::RequestCounters;
+pub use audit::pending_result::PendingResult;
+pub use audit::plan::AuditKind;
 pub use audit::tagger::Tagger;
 pub use authn::authenticator::verify_jwt;
-pub use authn::caller::{Caller, MACHINES, Verified, principal_of};
+pub use authn::caller::{Caller, MACHINE_ISSUER, VerifiedCredential, parse_policy_principal};
 pub use authn::credential::{Credential, digests};
-pub use authn::mint::{Minted, mint};
-pub use authn::observed_groups::Sightings;
-pub use authz::consent::Consent;
-pub use authz::context::Sight;
+pub use authn::mint::{MintedToken, mint};
+pub use authn::observed_groups::ObservedGroups;
+pub use authz::consent::OperatorConsent;
+pub use authz::context::AuthorizationContext;
 pub use authz::permit::Permit;
 pub use authz::permit_kinds::*;
-pub use authz::resource::Site;
+pub use authz::resource::ProtectedResource;
 #[cfg(feature = "testing")]
 pub use authz::system_change::UncheckedChange;
 pub use authz::system_change::{CreateSystemKey, ScheduledRotation, SystemChange};
-pub use environment::{Clock, Entropy, NoEntropy, Seams};
+pub use environment::{Clock, Entropy, EntropyError, Environment};
 pub use error::Error;
 pub use error::detail::{EntityKind, ErrorDetail, ErrorMessage};
 pub use handles::Pipeline;
 pub use handles::local::{LocalState, active_epoch, state_format};
 pub use handles::operations::{CryptoOperations, OperationInput};
-pub use handles::recorder::{AuditRecorder, Ending};
+pub use handles::recorder::{AuditRecorder, RemoteOutcome};
 pub use handles::requests::CallerRequests;
 pub use handles::requests::commit::SelfServiceChange;
 pub use handles::system::SystemChanges;
-pub use log_time::{Kept, LogTime};
+pub use log_time::{ClockUpdate, LogTime};
 pub use metrics::METRICS;
-pub use node::{AuditShape, NodeInfo};
+pub use node::{AuditLogOptions, NodeInfo};
 pub use policy::Context;
 pub use raft_store::Subscriber;
 pub use request::precondition::Precondition;
 pub use request::progress::RequestProgress;
-pub use request::{About, Changed, IdempotencyKey, Invocation, Origin, Page, Place, Seen};
+pub use request::{
+    ChangeResponse, IdempotencyKey, Page, ReadResponse, RequestAttributes, RequestContext,
+    RequestOrigin, RequestTarget,
+};
 pub use retry::{ConflictRetry, RulesLease};

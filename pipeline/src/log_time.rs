@@ -10,8 +10,8 @@ use crate::Error;
 
 /// The state of the replicated clock after an attempt to advance it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Kept {
-    Up,
+pub enum ClockUpdate {
+    Current,
     /// Too few members reported their clocks. Commands stamped with the old replicated time are
     /// still accepted, because a revocation must not wait for clocks.
     Behind,
@@ -21,19 +21,19 @@ pub enum Kept {
 #[derive(Debug)]
 pub struct LogTime {
     behind: Notify,
-    kept: watch::Sender<Result<Kept, Error>>,
+    last_update: watch::Sender<Result<ClockUpdate, Error>>,
 }
 
 impl Default for LogTime {
     fn default() -> Self {
-        Self { behind: Notify::new(), kept: watch::Sender::new(Ok(Kept::Up)) }
+        Self { behind: Notify::new(), last_update: watch::Sender::new(Ok(ClockUpdate::Current)) }
     }
 }
 
 impl LogTime {
     /// Asks for the replicated clock to be advanced, and waits for the next attempt to finish.
-    pub async fn bring_up(&self, until: Instant) -> Result<Kept, Error> {
-        let mut kept = self.kept.subscribe();
+    pub async fn request_update(&self, until: Instant) -> Result<ClockUpdate, Error> {
+        let mut kept = self.last_update.subscribe();
         self.behind.notify_one();
         match timeout_at(until, kept.changed()).await {
             Ok(Ok(())) => kept.borrow().clone(),
@@ -44,13 +44,13 @@ impl LogTime {
     }
 
     /// Waits until a proposer needs the replicated clock to be advanced.
-    pub async fn is_needed(&self) {
+    pub async fn update_requested(&self) {
         self.behind.notified().await;
     }
 
     /// Reports the outcome of a clock update to all waiting proposers.
-    pub fn tell(&self, outcome: Result<Kept, Error>) {
-        drop(self.kept.send_replace(outcome));
+    pub fn report(&self, outcome: Result<ClockUpdate, Error>) {
+        drop(self.last_update.send_replace(outcome));
     }
 }
 
@@ -61,15 +61,20 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_crowd_is_served_by_one_attempt() {
+    async fn one_update_serves_all_waiting_proposers() {
         let time = LogTime::default();
         let until = Instant::now() + Duration::from_secs(1);
         let keeper = async {
-            time.is_needed().await;
-            time.tell(Err(Error::ShuttingDown));
+            time.update_requested().await;
+            time.report(Err(Error::ShuttingDown));
         };
-        let (one, other, ()) = tokio::join!(time.bring_up(until), time.bring_up(until), keeper);
+        let (one, other, ()) =
+            tokio::join!(time.request_update(until), time.request_update(until), keeper);
         assert_eq!((one, other), (Err(Error::ShuttingDown), Err(Error::ShuttingDown)));
-        assert_eq!(time.bring_up(until).await, Err(Error::NotLeader { leader: None }), "no keeper");
+        assert_eq!(
+            time.request_update(until).await,
+            Err(Error::NotLeader { leader: None }),
+            "no keeper"
+        );
     }
 }

@@ -16,19 +16,19 @@ pub struct NodeInfo {
     pub format_max: u16,
     /// The settings for a new audit log. `None` only in the benchmark build that runs without
     /// auditing.
-    pub audit: Option<AuditShape>,
+    pub audit: Option<AuditLogOptions>,
 }
 
 /// The settings with which this node creates the audit log, if the cluster has none yet.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct AuditShape {
+pub struct AuditLogOptions {
     /// The first part of the origin line that identifies the audit log in its signed checkpoints.
     pub name: String,
     /// The base-2 logarithm of the number of leaves in an audit log segment.
     pub segment_level: u32,
 }
 
-impl Default for AuditShape {
+impl Default for AuditLogOptions {
     fn default() -> Self {
         Self { name: "strongroom".into(), segment_level: 16 }
     }

@@ -7,8 +7,8 @@ use std::net::IpAddr;
 
 use model::{Attribution, Idempotency};
 use model_types::{
-    Action, Algorithm, Export, KeyName, Level, Lineage, Namespace, NodeId, OperationId, Purpose,
-    Revision, Right, Roles, Scope,
+    Action, Algorithm, Export, KeyName, Lineage, Namespace, NodeId, OperationId, Purpose, Revision,
+    Right, Roles, Scope, ScopeLevel,
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -20,8 +20,8 @@ use crate::{Credential, Error, Precondition, RequestProgress};
 /// The attributes of a request that authorization depends on.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct About {
-    pub place: Place,
+pub struct RequestAttributes {
+    pub place: RequestTarget,
     /// The algorithm, purpose and export setting of the key that the request creates.
     pub making: Option<(Algorithm, Purpose, Export)>,
     /// The roles that the request grants.
@@ -34,7 +34,7 @@ pub struct About {
 /// The resource that a request targets. Namespaces and keys are relative to the request's
 /// namespace.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-pub enum Place {
+pub enum RequestTarget {
     /// The cluster, or the request's namespace if the permission does not exist at cluster level.
     #[default]
     Cluster,
@@ -45,27 +45,27 @@ pub enum Place {
     Widest,
 }
 
-impl From<Place> for About {
-    fn from(place: Place) -> Self {
+impl From<RequestTarget> for RequestAttributes {
+    fn from(place: RequestTarget) -> Self {
         Self { place, ..Self::default() }
     }
 }
 
-impl From<&Place> for About {
-    fn from(place: &Place) -> Self {
+impl From<&RequestTarget> for RequestAttributes {
+    fn from(place: &RequestTarget) -> Self {
         place.clone().into()
     }
 }
 
-impl From<&KeyName> for About {
+impl From<&KeyName> for RequestAttributes {
     fn from(name: &KeyName) -> Self {
-        Place::Key(name.clone()).into()
+        RequestTarget::Key(name.clone()).into()
     }
 }
 
-impl About {
+impl RequestAttributes {
     pub fn key(&self) -> Option<&KeyName> {
-        if let Place::Key(name) = &self.place { Some(name) } else { None }
+        if let RequestTarget::Key(name) = &self.place { Some(name) } else { None }
     }
 
     #[must_use]
@@ -74,16 +74,16 @@ impl About {
     }
 }
 
-impl Place {
+impl RequestTarget {
     /// The scope in which the permission `right` is checked for this target.
     pub fn scope(&self, right: Right, namespace: &Namespace) -> Scope {
-        let is_asked_of = |level| right.levels().contains(&level);
+        let applies_at = |level| right.levels().contains(&level);
         match self {
-            _ if right.is_of_cluster() => Scope::Cluster,
-            Self::Key(name) if is_asked_of(Level::Key) => {
+            _ if right.is_cluster_scoped() => Scope::Cluster,
+            Self::Key(name) if applies_at(ScopeLevel::Key) => {
                 Scope::Key(namespace.clone(), name.clone())
             }
-            Self::Cluster | Self::Widest if is_asked_of(Level::Cluster) => Scope::Cluster,
+            Self::Cluster | Self::Widest if applies_at(ScopeLevel::Cluster) => Scope::Cluster,
             Self::Cluster | Self::Namespace | Self::Key(_) | Self::Widest => {
                 Scope::Namespace(namespace.clone())
             }
@@ -101,9 +101,9 @@ pub struct IdempotencyKey {
 
 /// The context of one request: everything except the operation's own arguments.
 #[derive(Clone, Debug)]
-pub struct Invocation {
+pub struct RequestContext {
     pub action: Action,
-    pub about: About,
+    pub attributes: RequestAttributes,
     /// Starts at 1, and increases after each attempt whose outcome the gateway did not learn.
     pub attempt: u16,
     pub progress: RequestProgress,
@@ -119,22 +119,22 @@ pub struct Invocation {
     pub idempotency: Option<IdempotencyKey>,
     /// The caller accepts a possibly outdated read from this node's local state.
     pub stale: bool,
-    pub origin: Origin,
+    pub origin: RequestOrigin,
 }
 
 /// Where a request came from, as reported by the node that received it.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Origin {
-    pub edge: NodeId,
+pub struct RequestOrigin {
+    pub gateway_node: NodeId,
     pub source: Option<IpAddr>,
     /// The source address was reported by a trusted proxy.
     pub is_forwarded: bool,
 }
 
-impl Invocation {
+impl RequestContext {
     /// The scope in which this request's permission is checked.
     pub fn scope(&self) -> Scope {
-        let scope = |right| self.about.place.scope(right, &self.namespace);
+        let scope = |right| self.attributes.place.scope(right, &self.namespace);
         self.action.right().map_or(Scope::Cluster, scope)
     }
 
@@ -148,7 +148,7 @@ impl Invocation {
 
     /// The revision that a change must expect in this attempt to enforce the caller's precondition.
     pub fn expected_revision(&self) -> Option<Revision> {
-        self.progress.revision.or_else(|| self.precondition.first())
+        self.progress.revision.or_else(|| self.precondition.first_guess())
     }
 
     /// Returns the error for a revision mismatch. If the caller's precondition also accepts the
@@ -174,7 +174,9 @@ impl Invocation {
     }
 
     pub(crate) fn attribution(&self, details: Vec<(String, String)>) -> Attribution {
-        let Self { action, attempt, origin: Origin { edge, source, .. }, .. } = *self;
+        let Self {
+            action, attempt, origin: RequestOrigin { gateway_node: edge, source, .. }, ..
+        } = *self;
         let request_id = self.request_id.clone();
         Attribution { action, attempt, request_id, edge, source, details, basis: None }
     }
@@ -185,14 +187,14 @@ impl Invocation {
         self.idempotency.as_ref().map(|IdempotencyKey { key, fingerprint }| Idempotency {
             namespace: self.namespace.clone(),
             key: key.clone(),
-            fingerprint: keyed(lineage, fingerprint),
+            fingerprint: salted_fingerprint(lineage, fingerprint),
         })
     }
 }
 
 /// Hashes the length-prefixed lineage id and fingerprint. The result is stored, so this must not
 /// change.
-fn keyed(lineage: Lineage, fingerprint: &[u8; 32]) -> [u8; 32] {
+fn salted_fingerprint(lineage: Lineage, fingerprint: &[u8; 32]) -> [u8; 32] {
     let mut hash = Sha256::new();
     for part in [&lineage.0[..], fingerprint] {
         hash.update((part.len() as u64).to_be_bytes());
@@ -203,7 +205,7 @@ fn keyed(lineage: Lineage, fingerprint: &[u8; 32]) -> [u8; 32] {
 
 /// The response to a committed change, with the Raft log index at which it was applied.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct Changed<T> {
+pub struct ChangeResponse<T> {
     pub value: T,
     pub revision: Option<Revision>,
     /// This is the stored response of an earlier request with the same idempotency key.
@@ -211,21 +213,21 @@ pub struct Changed<T> {
     pub index: u64,
 }
 
-impl<T> Changed<T> {
-    pub fn map<U>(self, f: impl FnOnce(T) -> U) -> Changed<U> {
+impl<T> ChangeResponse<T> {
+    pub fn map<U>(self, f: impl FnOnce(T) -> U) -> ChangeResponse<U> {
         let Self { value, revision, replayed, index } = self;
-        Changed { value: f(value), revision, replayed, index }
+        ChangeResponse { value: f(value), revision, replayed, index }
     }
 
-    pub fn try_map<U, E>(self, f: impl FnOnce(T) -> Result<U, E>) -> Result<Changed<U>, E> {
+    pub fn try_map<U, E>(self, f: impl FnOnce(T) -> Result<U, E>) -> Result<ChangeResponse<U>, E> {
         let Self { value, revision, replayed, index } = self;
-        Ok(Changed { value: f(value)?, revision, replayed, index })
+        Ok(ChangeResponse { value: f(value)?, revision, replayed, index })
     }
 }
 
 /// The response to a read, with the Raft log index of the state that was read.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct Seen<T> {
+pub struct ReadResponse<T> {
     pub value: T,
     pub index: u64,
 }
@@ -244,9 +246,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fingerprint_is_the_one_that_states_remember() {
+    fn the_fingerprint_matches_the_stored_format() {
         let (lineage, fingerprint) = (Lineage([7; 16]), [1; 32]);
         let expected = crypto::digest::sha256_parts(&[&lineage.0, &fingerprint]);
-        assert_eq!(keyed(lineage, &fingerprint), expected);
+        assert_eq!(salted_fingerprint(lineage, &fingerprint), expected);
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::audit::committer::NOT_LEADER;
 use crate::metrics::SUPERSEDED;
 use crate::request::progress::Conflict;
-use crate::{CallerRequests, Error, Invocation, RequestProgress};
+use crate::{CallerRequests, Error, RequestContext, RequestProgress};
 
 /// The attempt limit for a change whose read set keeps being invalidated. Two usually suffice.
 const CHANGE_ATTEMPTS_MAX: usize = 8;
@@ -36,10 +36,10 @@ pub struct ConflictRetry {
 
 impl ConflictRetry {
     /// Starts counting attempts. Drop the value after the last attempt, because it may hold a lock.
-    pub fn begin(invocation: &mut Invocation) -> Self {
-        invocation.progress.conflict = None;
-        invocation.progress.revision = None;
-        invocation.progress.saved_work = None;
+    pub fn begin(request: &mut RequestContext) -> Self {
+        request.progress.conflict = None;
+        request.progress.revision = None;
+        request.progress.saved_work = None;
         Self::default()
     }
 
@@ -48,11 +48,11 @@ impl ConflictRetry {
     pub async fn should_retry(
         &mut self,
         requests: &CallerRequests,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         error: &Error,
     ) -> Result<bool, Error> {
         let lock = &requests.shared.rules_lock;
-        self.prepare_retry(lock, &mut invocation.progress, error, invocation.deadline).await
+        self.prepare_retry(lock, &mut request.progress, error, request.deadline).await
     }
 
     async fn prepare_retry(

@@ -14,18 +14,18 @@ use merkle_log::{Hash, Subtree};
 use model::{AuditHead, Records};
 
 use crate::audit_files::AuditFiles;
-use crate::leaves::{Stretch, root_in};
+use crate::leaves::{LeafBatch, stored_root};
 use crate::storage::codec::{decode, encode};
-use crate::storage::files::damaged;
+use crate::storage::files::corruption_error;
 
 const MAGIC: [u8; 8] = *b"SRARCH\x00\x01";
-const STRETCH_MAX: u32 = 2 << 20;
+const BATCH_BYTES_MAX: u32 = 2 << 20;
 
 /// Writes a range of audit leaves as an archive. Fails if this node lacks any of them.
 pub fn write(files: &AuditFiles, leaves: Range<u64>, target: &mut impl Write) -> io::Result<()> {
     target.write_all(&MAGIC)?;
-    for stretch in files.stretches(leaves).rev() {
-        let bytes = encode(&stretch.map_err(io::Error::other)?);
+    for batch in files.batches(leaves).rev() {
+        let bytes = encode(&batch.map_err(io::Error::other)?);
         target.write_all(&u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes())?;
         target.write_all(&bytes)?;
     }
@@ -38,14 +38,14 @@ pub fn write(files: &AuditFiles, leaves: Range<u64>, target: &mut impl Write) ->
 /// Yields nothing if the archive ends before the backup's part of the segment does, because there
 /// is then no trusted hash to verify against.
 #[derive(Debug)]
-pub struct Reader<R> {
+pub struct ArchiveReader<R> {
     source: BufReader<R>,
     /// The leaves still to be read. `root` is the segment's Merkle root at the end of this range.
-    left: Range<u64>,
+    remaining: Range<u64>,
     root: Option<Hash>,
 }
 
-impl<R: Read> Reader<R> {
+impl<R: Read> ArchiveReader<R> {
     /// Opens the archive of the segment that starts at leaf `first`. The backup's `head` and
     /// `records` supply the trusted hashes.
     pub fn new(
@@ -57,63 +57,65 @@ impl<R: Read> Reader<R> {
         let mut magic = [0; 8];
         source.read_exact(&mut magic)?;
         if magic != MAGIC {
-            return Err(damaged("the file is not an audit log archive"));
+            return Err(corruption_error("the file is not an audit log archive"));
         }
         let segment = Subtree { level: head.segment_level, index: first >> head.segment_level };
         let (Range { start, end }, size) = (segment.leaves(), head.tree.size());
         let root = if end <= size {
-            root_in(records, segment)
+            stored_root(records, segment)
         } else {
             Some(head.tree.below(segment.level).root())
         };
-        Ok(Self { source: BufReader::new(source), left: start..end.min(size), root })
+        Ok(Self { source: BufReader::new(source), remaining: start..end.min(size), root })
     }
 
     /// Returns all leaf batches, oldest first, without verifying them against the backup. They must
     /// not be stored in a replica.
-    pub fn unverified(mut self) -> io::Result<Vec<Stretch>> {
-        let mut stretches = Vec::new();
+    pub fn unverified(mut self) -> io::Result<Vec<LeafBatch>> {
+        let mut batches = Vec::new();
         while !self.source.fill_buf()?.is_empty() {
-            stretches.push(self.read()?);
+            batches.push(self.read()?);
         }
-        stretches.reverse();
-        Ok(stretches)
+        batches.reverse();
+        Ok(batches)
     }
 
-    fn verified(&mut self) -> io::Result<Option<Stretch>> {
+    fn next_verified(&mut self) -> io::Result<Option<LeafBatch>> {
         while !self.source.fill_buf()?.is_empty() {
-            let stretch = self.read()?;
-            if stretch.first >= self.left.end {
+            let batch = self.read()?;
+            if batch.first >= self.remaining.end {
                 continue;
             }
-            if stretch.end() < self.left.end {
+            if batch.end() < self.remaining.end {
                 break;
             }
-            let stretch = stretch.within(&self.left);
-            if stretch.before.size() != stretch.first - self.left.start
-                || Some(stretch.tree_before(self.left.end).root()) != self.root
+            let batch = batch.within(&self.remaining);
+            if batch.before.size() != batch.first - self.remaining.start
+                || Some(batch.tree_before(self.remaining.end).root()) != self.root
             {
-                return Err(damaged("its leaves do not hash to the audit log of this backup"));
+                return Err(corruption_error(
+                    "its leaves do not hash to the audit log of this backup",
+                ));
             }
-            (self.left.end, self.root) = (stretch.first, Some(stretch.before.root()));
-            return Ok(Some(stretch));
+            (self.remaining.end, self.root) = (batch.first, Some(batch.before.root()));
+            return Ok(Some(batch));
         }
         Ok(None)
     }
 
-    fn read(&mut self) -> io::Result<Stretch> {
+    fn read(&mut self) -> io::Result<LeafBatch> {
         let mut length = [0; 4];
         self.source.read_exact(&mut length)?;
-        let mut bytes = vec![0; u32::from_be_bytes(length).min(STRETCH_MAX) as usize];
+        let mut bytes = vec![0; u32::from_be_bytes(length).min(BATCH_BYTES_MAX) as usize];
         self.source.read_exact(&mut bytes)?;
         decode(&bytes)
     }
 }
 
-impl<R: Read> Iterator for Reader<R> {
-    type Item = io::Result<Stretch>;
+impl<R: Read> Iterator for ArchiveReader<R> {
+    type Item = io::Result<LeafBatch>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.verified().transpose()
+        self.next_verified().transpose()
     }
 }

@@ -8,18 +8,18 @@ use merkle_log::{Hash, Subtree};
 use model::{Records, view};
 
 use crate::config::Config;
-use crate::leaves::{LeafStore, Stretch, Surplus, Unheld, root_in};
-use crate::state::Store;
+use crate::leaves::{ExtraLeaves, LeafBatch, LeafError, LeafStore, stored_root};
+use crate::state::StateStore;
 
 /// A handle to a replica's audit log files. Its methods take the state's read lock, so calling them
 /// while holding a `View` can deadlock.
 #[derive(Clone, Debug)]
-pub struct AuditFiles(pub(crate) Arc<Store>);
+pub struct AuditFiles(pub(crate) Arc<StateStore>);
 
 impl AuditFiles {
     /// Returns the range of audit leaves that a replica should store. Pruned leaves are retained
     /// until their whole segment is pruned.
-    pub fn kept(&self) -> Range<u64> {
+    pub fn retained_range(&self) -> Range<u64> {
         let found =
             self.0.read(|view| view::audit_log(view).ok()?.zip(view::audit_head(view).ok()?));
         found.map_or(0..0, |(log, head)| {
@@ -28,21 +28,21 @@ impl AuditFiles {
     }
 
     /// Reads and verifies the batch of audit leaves that contains index `leaf`.
-    pub fn stretch(&self, leaf: u64) -> Result<Stretch, Unheld> {
-        self.0.leaves().stretch(leaf, &|subtree| self.root(subtree))
+    pub fn read_batch(&self, leaf: u64) -> Result<LeafBatch, LeafError> {
+        self.0.leaves().read_batch(leaf, &|subtree| self.root(subtree))
     }
 
     /// Reads and verifies one audit leaf.
-    pub fn leaf(&self, index: u64) -> Result<Vec<u8>, Unheld> {
-        let stretch = self.stretch(index)?;
-        let found = stretch.leaves().find(|(at, _)| *at == index);
-        found.map(|(_, leaf)| leaf.to_vec()).ok_or(Unheld::Missing(index))
+    pub fn leaf(&self, index: u64) -> Result<Vec<u8>, LeafError> {
+        let batch = self.read_batch(index)?;
+        let found = batch.leaves().find(|(at, _)| *at == index);
+        found.map(|(_, leaf)| leaf.to_vec()).ok_or(LeafError::Missing(index))
     }
 
     /// Returns a double-ended iterator over batches that cover exactly the leaves in `range`.
     /// Iteration stops after an error.
-    pub fn stretches(&self, range: Range<u64>) -> Stretches<'_> {
-        Stretches { files: self, range }
+    pub fn batches(&self, range: Range<u64>) -> LeafBatches<'_> {
+        LeafBatches { files: self, range }
     }
 
     /// Splits a range of leaf indexes at segment boundaries, newest part first.
@@ -55,12 +55,12 @@ impl AuditFiles {
 
     /// Returns the Merkle hash of a subtree, from the state if it is stored there and otherwise
     /// from the leaves.
-    pub fn hash_of(&self, subtree: Subtree) -> Result<Hash, Unheld> {
+    pub fn hash_of(&self, subtree: Subtree) -> Result<Hash, LeafError> {
         let last = subtree.leaves().end - 1;
         let segment = self.0.leaves().segment_of(last);
         let known = self.root(subtree);
         if known.is_some() || subtree.level >= segment.level {
-            return known.ok_or(Unheld::Missing(last));
+            return known.ok_or(LeafError::Missing(last));
         }
         let within =
             Subtree { index: subtree.index % (1 << (segment.level - subtree.level)), ..subtree };
@@ -69,14 +69,14 @@ impl AuditFiles {
         let hole =
             self.holes(last..segment.leaves().end).into_iter().find(|hole| hole.contains(&last));
         let held = hole.map_or(last, |hole| hole.end.min(segment.leaves().end - 1));
-        let stretch = self.stretch(held)?;
-        let (mut found, mut tree) = (stretch.before.hash_of(within), stretch.before.clone());
-        for (_, leaf) in stretch.leaves().take_while(|(index, _)| *index <= last) {
-            tree.push_telling(leaf, |completed, hash| {
+        let batch = self.read_batch(held)?;
+        let (mut found, mut tree) = (batch.before.hash_of(within), batch.before.clone());
+        for (_, leaf) in batch.leaves().take_while(|(index, _)| *index <= last) {
+            tree.push_with_callback(leaf, |completed, hash| {
                 found = found.or((completed == within).then_some(*hash));
             });
         }
-        found.ok_or(Unheld::Missing(last))
+        found.ok_or(LeafError::Missing(last))
     }
 
     /// Returns the parts of `range` that are known to be missing on this node, in ascending order.
@@ -86,20 +86,20 @@ impl AuditFiles {
 
     /// Fills a gap in the audit files, working backwards from its end. Each batch is verified
     /// before it is stored.
-    pub fn fill(&self, newest_first: &[Stretch]) -> Result<(), Unheld> {
-        for stretch in newest_first {
+    pub fn fill(&self, newest_first: &[LeafBatch]) -> Result<(), LeafError> {
+        for batch in newest_first {
             self.0
                 .leaves()
-                .fill(stretch, &|subtree| self.root(subtree))
-                .map_err(|why| self.watched(why))?;
+                .fill(batch, &|subtree| self.root(subtree))
+                .map_err(|why| self.fatal_on_sync_error(why))?;
         }
-        self.0.leaves().sync_files().map_err(|error| self.watched(error.into()))
+        self.0.leaves().sync_files().map_err(|error| self.fatal_on_sync_error(error.into()))
     }
 
     /// Treats a failed fsync as fatal. The same fsync covers this node's own newest leaves, and a
     /// retry would falsely report success.
-    fn watched(&self, why: Unheld) -> Unheld {
-        if matches!(&why, Unheld::Io(error) if error.kind() == io::ErrorKind::Other) {
+    fn fatal_on_sync_error(&self, why: LeafError) -> LeafError {
+        if matches!(&why, LeafError::Io(error) if error.kind() == io::ErrorKind::Other) {
             self.0.fatal().raise(why.to_string());
         }
         why
@@ -127,47 +127,47 @@ impl AuditFiles {
     }
 
     /// Writes the search index file of the complete segment that starts at leaf `first`.
-    pub fn keep_sidecar(&self, first: u64, bytes: &[u8]) -> io::Result<()> {
+    pub fn write_sidecar(&self, first: u64, bytes: &[u8]) -> io::Result<()> {
         let root = self.root(self.0.leaves().segment_of(first));
-        root.map_or(Ok(()), |root| self.0.leaves().keep_sidecar(first, &root, bytes))
+        root.map_or(Ok(()), |root| self.0.leaves().write_sidecar(first, &root, bytes))
     }
 
     fn root(&self, subtree: Subtree) -> Option<Hash> {
-        self.0.read(|view| root_in(view, subtree))
+        self.0.read(|view| stored_root(view, subtree))
     }
 }
 
 /// A double-ended iterator over verified batches of audit leaves.
 #[derive(Debug)]
-pub struct Stretches<'a> {
+pub struct LeafBatches<'a> {
     files: &'a AuditFiles,
     range: Range<u64>,
 }
 
-impl Stretches<'_> {
-    fn around(&mut self, leaf: u64) -> Result<Stretch, Unheld> {
+impl LeafBatches<'_> {
+    fn take_batch_at(&mut self, leaf: u64) -> Result<LeafBatch, LeafError> {
         let range = std::mem::take(&mut self.range);
-        let stretch = self.files.stretch(leaf)?.within(&range);
-        self.range = if stretch.first == range.start {
-            stretch.end()..range.end
+        let batch = self.files.read_batch(leaf)?.within(&range);
+        self.range = if batch.first == range.start {
+            batch.end()..range.end
         } else {
-            range.start..stretch.first
+            range.start..batch.first
         };
-        Ok(stretch)
+        Ok(batch)
     }
 }
 
-impl Iterator for Stretches<'_> {
-    type Item = Result<Stretch, Unheld>;
+impl Iterator for LeafBatches<'_> {
+    type Item = Result<LeafBatch, LeafError>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        self.range.clone().next().map(|leaf| self.around(leaf))
+        self.range.clone().next().map(|leaf| self.take_batch_at(leaf))
     }
 }
 
-impl DoubleEndedIterator for Stretches<'_> {
+impl DoubleEndedIterator for LeafBatches<'_> {
     fn next_back(&mut self) -> Option<Self::Item> {
-        self.range.clone().next_back().map(|leaf| self.around(leaf))
+        self.range.clone().next_back().map(|leaf| self.take_batch_at(leaf))
     }
 }
 
@@ -179,14 +179,14 @@ impl DoubleEndedIterator for Stretches<'_> {
 pub fn seed_leaves(
     config: &Config,
     records: &impl Records,
-    source: &mut dyn Iterator<Item = Stretch>,
-) -> Result<Vec<Range<u64>>, Unheld> {
-    let store = LeafStore::open(config, records, Surplus::Cut)?;
-    for stretch in source {
+    source: &mut dyn Iterator<Item = LeafBatch>,
+) -> Result<Vec<Range<u64>>, LeafError> {
+    let store = LeafStore::open(config, records, ExtraLeaves::Truncate)?;
+    for batch in source {
         if config.space.free_bytes(&config.audit_dir())? <= config.reserve_bytes {
             break;
         }
-        store.fill(&stretch, &|subtree| root_in(records, subtree))?;
+        store.fill(&batch, &|subtree| stored_root(records, subtree))?;
     }
     store.sync_files()?;
     Ok(store.holes(

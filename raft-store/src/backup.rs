@@ -12,12 +12,12 @@ use std::sync::Arc;
 use model_types::{ClusterId, Lineage};
 pub use wal::{Files, RealFiles};
 
-use crate::snapshots::{Origin, SnapshotDirectory, SnapshotFile, SnapshotReader};
+use crate::snapshots::{SnapshotDirectory, SnapshotFile, SnapshotOrigin, SnapshotReader};
 use crate::state::{Generations, View};
-use crate::storage::digest::SetKey;
-use crate::storage::files::{BUFFER_BYTES, damaged};
-pub use crate::storage::files::{Stream, Writer, publish};
-use crate::storage::state_meta::Note;
+use crate::storage::digest::DigestKey;
+use crate::storage::files::{BUFFER_BYTES, corruption_error};
+pub use crate::storage::files::{FileReader, FileWriter, publish};
+use crate::storage::state_meta::StateMeta;
 use crate::types::{LogId, index_of, term_of};
 
 /// The size of sled's cache during a test restore, which reads each record only once.
@@ -25,7 +25,7 @@ const CACHE_BYTES: u64 = 64 << 20;
 
 /// Describes a backup that has been fully read and verified.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Summary {
+pub struct BackupSummary {
     pub cluster: ClusterId,
     pub lineage: Lineage,
     /// The index of the last Raft log entry included in the backup.
@@ -39,28 +39,28 @@ pub struct Summary {
 }
 
 /// Reads a backup and verifies all of it.
-pub fn inspect(source: impl Read) -> io::Result<Summary> {
-    let mut reader = Reader::new(source)?;
+pub fn inspect(source: impl Read) -> io::Result<BackupSummary> {
+    let mut reader = BackupReader::new(source)?;
     while reader.next_chunk()?.is_some() {}
     Ok(reader.summary().expect("it was read to its end"))
 }
 
 /// Reads a backup's records, verifying as it goes.
 ///
-/// Do not trust the records before [`Reader::next_chunk`] has returned `None`: only then is it
+/// Do not trust the records before [`BackupReader::next_chunk`] has returned `None`: only then is it
 /// known that the backup is complete.
-pub struct Reader<R> {
+pub struct BackupReader<R> {
     snapshot: SnapshotReader<BufReader<R>>,
-    key: SetKey,
-    sums: Note,
+    key: DigestKey,
+    totals: StateMeta,
 }
 
-impl<R: Read> Reader<R> {
+impl<R: Read> BackupReader<R> {
     pub fn new(source: R) -> io::Result<Self> {
         let snapshot = SnapshotReader::new(BufReader::with_capacity(BUFFER_BYTES, source));
-        let snapshot = snapshot.map_err(cut)?;
-        let key = SetKey::new(&snapshot.origin().lineage.0);
-        Ok(Self { snapshot, key, sums: Note::default() })
+        let snapshot = snapshot.map_err(explain_truncation)?;
+        let key = DigestKey::new(&snapshot.origin().lineage.0);
+        Ok(Self { snapshot, key, totals: StateMeta::default() })
     }
 
     pub fn cluster(&self) -> ClusterId {
@@ -82,27 +82,29 @@ impl<R: Read> Reader<R> {
     /// Returns the next records in key order, or `None` once all records have been read and match
     /// the backup's digest.
     pub fn next_chunk(&mut self) -> io::Result<Option<Vec<model::Record>>> {
-        if let Some(chunk) = self.snapshot.next_chunk().map_err(cut)? {
+        if let Some(chunk) = self.snapshot.next_chunk().map_err(explain_truncation)? {
             for (name, value) in &chunk {
-                self.sums.count(&self.key, name, None, Some(value));
+                self.totals.update_totals(&self.key, name, None, Some(value));
             }
             return Ok(Some(chunk));
         }
-        if self.snapshot.footer().is_some_and(|footer| footer.sums(&self.sums)) {
+        if self.snapshot.footer().is_some_and(|footer| footer.matches(&self.totals)) {
             return Ok(None);
         }
-        Err(damaged("its records do not match its digest"))
+        Err(corruption_error("its records do not match its digest"))
     }
 
     /// Returns the backup's summary, or `None` until all records have been read and verified.
-    pub fn summary(&self) -> Option<Summary> {
+    pub fn summary(&self) -> Option<BackupSummary> {
         let footer = self.snapshot.footer()?;
         let last = self.snapshot.meta().last_log_id;
-        footer.sums(&self.sums).then(|| Summary::of(self.snapshot.origin(), last, &self.sums))
+        footer
+            .matches(&self.totals)
+            .then(|| BackupSummary::new(self.snapshot.origin(), last, &self.totals))
     }
 }
 
-impl<R> std::fmt::Debug for Reader<R> {
+impl<R> std::fmt::Debug for BackupReader<R> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Reader").finish_non_exhaustive()
     }
@@ -113,15 +115,17 @@ impl<R> std::fmt::Debug for Reader<R> {
 pub fn test_restore<T>(
     source: impl Read,
     dir: &Path,
-    look: impl FnOnce(&View<'_>) -> T,
-) -> io::Result<(Summary, T)> {
+    read_fn: impl FnOnce(&View<'_>) -> T,
+) -> io::Result<(BackupSummary, T)> {
     let disk: Arc<dyn Files> = Arc::new(RealFiles);
     let received = dir.join("received");
-    let mut copy = Writer::create(&*disk, &received)?;
+    let mut copy = FileWriter::create(&*disk, &received)?;
     io::copy(&mut BufReader::with_capacity(BUFFER_BYTES, source), &mut copy)?;
     copy.finish()?;
-    let origin = SnapshotReader::new(Stream::buffered(&*disk, &received)?).map_err(cut)?.origin();
-    let key = SetKey::new(&origin.lineage.0);
+    let origin = SnapshotReader::new(FileReader::buffered(&*disk, &received)?)
+        .map_err(explain_truncation)?
+        .origin();
+    let key = DigestKey::new(&origin.lineage.0);
     let (state, quarantine) = (dir.join("state"), dir.join("quarantine"));
     let snapshots = SnapshotDirectory::open(
         Arc::clone(&disk),
@@ -132,29 +136,29 @@ pub fn test_restore<T>(
     )?;
     let temporary = snapshots.temporary_path();
     disk.rename(&received, &temporary)?;
-    let snapshot = snapshots.add(&snapshots.verify(&temporary).map_err(cut)?)?;
+    let snapshot = snapshots.add(&snapshots.verify(&temporary).map_err(explain_truncation)?)?;
     let generations = Generations::new(disk, state, quarantine, CACHE_BYTES, key)?;
-    let made = generations.over(&snapshot)?;
-    let (current, expected) = (made.current(), made.note.clone());
+    let made = generations.create_from_snapshot(&snapshot)?;
+    let (current, expected) = (made.current(), made.meta.clone());
     drop(made);
     let loaded = generations.open(&current, &snapshots).map_err(io::Error::other)?;
-    if loaded.note != expected {
+    if loaded.meta != expected {
         return Err(io::Error::other("the restored state reads back differently"));
     }
-    let seen = look(&View::of(&loaded));
-    Ok((Summary::of(origin, loaded.note.applied, &loaded.note), seen))
+    let seen = read_fn(&View::new(&loaded));
+    Ok((BackupSummary::new(origin, loaded.meta.applied, &loaded.meta), seen))
 }
 
 /// An open snapshot file, ready to be copied into a backup. It was verified when it was built, and
 /// stays readable even if newer snapshots replace it.
 #[derive(Debug)]
-pub struct Export {
-    source: Stream,
+pub struct SnapshotExport {
+    source: FileReader,
     file: SnapshotFile,
 }
 
-impl Export {
-    pub(crate) fn new(file: SnapshotFile, source: Stream) -> Self {
+impl SnapshotExport {
+    pub(crate) fn new(file: SnapshotFile, source: FileReader) -> Self {
         Self { source, file }
     }
 
@@ -170,14 +174,14 @@ impl Export {
 
     /// Copies the whole snapshot and verifies it on the way. After an error `target` holds no valid
     /// backup; do not publish it.
-    pub fn copy_to(self, target: &mut impl Write) -> io::Result<Summary> {
+    pub fn copy_to(self, target: &mut impl Write) -> io::Result<BackupSummary> {
         inspect(Tee { source: self.source, target })
     }
 }
 
 /// A reader that also writes every byte it reads to `target`.
 struct Tee<'a, W> {
-    source: Stream,
+    source: FileReader,
     target: &'a mut W,
 }
 
@@ -189,8 +193,8 @@ impl<W: Write> Read for Tee<'_, W> {
     }
 }
 
-impl Summary {
-    fn of(origin: Origin, last: Option<LogId>, sums: &Note) -> Self {
+impl BackupSummary {
+    fn new(origin: SnapshotOrigin, last: Option<LogId>, sums: &StateMeta) -> Self {
         Self {
             cluster: origin.cluster,
             lineage: origin.lineage,
@@ -204,9 +208,9 @@ impl Summary {
 }
 
 /// Replaces the bare `UnexpectedEof` from a truncated backup with a descriptive error.
-fn cut(error: io::Error) -> io::Error {
+fn explain_truncation(error: io::Error) -> io::Error {
     if error.kind() == io::ErrorKind::UnexpectedEof && error.get_ref().is_none() {
-        return damaged("it is incomplete: it was cut off");
+        return corruption_error("it is incomplete: it was cut off");
     }
     error
 }

@@ -92,7 +92,7 @@ impl Config {
 
 /// Looks up the members' current addresses. They come from the replicated state or, on a joining
 /// node, from the join response.
-pub trait Addresses: Send + Sync + 'static {
+pub trait AddressBook: Send + Sync + 'static {
     fn peer_address(&self, node: NodeId) -> Option<String>;
     /// All members with a known address; this node may be among them.
     fn members(&self) -> Vec<NodeId>;

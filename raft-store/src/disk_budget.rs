@@ -22,14 +22,14 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-pub(crate) use quorum::Voters;
-pub use state::{AuditRoom, Storage, StorageState};
+pub(crate) use quorum::VoterDisks;
+pub use state::{AuditCapacity, DiskStatus, StorageState};
 
 use crate::metrics::STORAGE_REFUSED;
 
 /// Estimated write amplification: each command byte goes to the log, to sled more than once, and to
 /// a snapshot.
-const WRITTEN_PER_BYTE: u64 = 4;
+const WRITE_AMPLIFICATION: u64 = 4;
 
 /// With fewer free inodes than this the disk counts as full, however many bytes are free.
 const INODES_MIN: u64 = 64;
@@ -67,10 +67,10 @@ pub(crate) struct DiskBudget {
     space: Arc<dyn FreeSpace>,
     reserve: u64,
     /// The result of the last free-space measurement.
-    measured: Mutex<Storage>,
+    measured: Mutex<DiskStatus>,
     /// Bytes accepted for writing since the last free-space measurement.
     spent: AtomicU64,
-    voters: Mutex<Voters>,
+    voters: Mutex<VoterDisks>,
 }
 
 impl DiskBudget {
@@ -83,7 +83,7 @@ impl DiskBudget {
             audit_disk: None,
             space,
             reserve,
-            measured: Mutex::new(Storage { state, free_bytes }),
+            measured: Mutex::new(DiskStatus { state, free_bytes }),
             spent: AtomicU64::new(0),
             voters: Mutex::default(),
         })
@@ -100,36 +100,36 @@ impl DiskBudget {
 
     /// Returns the disk space available to the audit log, excluding space needed for the next
     /// snapshot.
-    pub(crate) fn audit_room(&self, snapshot_bytes: u64) -> io::Result<AuditRoom> {
+    pub(crate) fn audit_capacity(&self, snapshot_bytes: u64) -> io::Result<AuditCapacity> {
         let (dir, held) =
             self.audit_disk.as_ref().map_or((&self.dir, snapshot_bytes), |dir| (dir, 0));
         let (free, total) = (self.space.free_bytes(dir)?, self.space.total_bytes(dir)?);
-        Ok(AuditRoom { free: free.saturating_sub(held), total, reserve: self.reserve })
+        Ok(AuditCapacity { free: free.saturating_sub(held), total, reserve: self.reserve })
     }
 
     /// Whether this node and a quorum have disk space for the audit records of cryptographic
     /// operations. These may use a quarter of the reserve; the rest is for revocations and
     /// membership changes.
-    pub(crate) fn has_room_for_uses(&self) -> bool {
-        let has_room = |disk: &Storage| {
-            disk.state == StorageState::Ok || disk.free_bytes >= floor_of_uses(self.reserve)
+    pub(crate) fn has_space_for_operations(&self) -> bool {
+        let has_room = |disk: &DiskStatus| {
+            disk.state == StorageState::Ok || disk.free_bytes >= operations_threshold(self.reserve)
         };
         has_room(&self.storage()) && self.voters().is_quorum(has_room)
     }
 
     /// Returns how many more bytes can be written before cryptographic operations are rejected for
     /// lack of disk space.
-    pub(crate) fn room_for_uses(&self) -> u64 {
-        self.storage().free_bytes.saturating_sub(floor_of_uses(self.reserve))
+    pub(crate) fn space_for_operations(&self) -> u64 {
+        self.storage().free_bytes.saturating_sub(operations_threshold(self.reserve))
     }
 
     /// Whether a file of this size fits without using the reserved disk space.
-    pub(crate) fn fits_easily(&self, bytes: u64) -> bool {
+    pub(crate) fn fits_outside_reserve(&self, bytes: u64) -> bool {
         self.storage().free_bytes >= bytes.saturating_add(self.reserve)
     }
 
     /// Measures free disk space, and logs transitions between `ok`, `low` and `full`.
-    pub(crate) fn measure(&self) -> Storage {
+    pub(crate) fn measure(&self) -> DiskStatus {
         // Reset the counter before measuring. Writes accepted from now on may be missed by this
         // measurement, so they stay counted until the next one.
         let spent = self.spent.swap(0, Ordering::Relaxed);
@@ -144,7 +144,7 @@ impl DiskBudget {
         let mut measured = self.measured();
         let before = measured.state;
         let state = classify(before, free_bytes, self.reserve);
-        *measured = Storage { state, free_bytes };
+        *measured = DiskStatus { state, free_bytes };
         drop(measured);
         let reserve = self.reserve;
         match state {
@@ -157,15 +157,15 @@ impl DiskBudget {
                 tracing::error!(free_bytes, reserve, "the disk is full: no entries are accepted");
             }
         }
-        Storage { state, free_bytes }
+        DiskStatus { state, free_bytes }
     }
 
     /// Estimates the current free space: the last measurement minus the writes accepted since.
-    pub(crate) fn storage(&self) -> Storage {
-        let Storage { state, free_bytes } = *self.measured();
-        let spent = self.spent.load(Ordering::Relaxed).saturating_mul(WRITTEN_PER_BYTE);
+    pub(crate) fn storage(&self) -> DiskStatus {
+        let DiskStatus { state, free_bytes } = *self.measured();
+        let spent = self.spent.load(Ordering::Relaxed).saturating_mul(WRITE_AMPLIFICATION);
         let free_bytes = free_bytes.saturating_sub(spent);
-        Storage { state: classify(state, free_bytes, self.reserve), free_bytes }
+        DiskStatus { state: classify(state, free_bytes, self.reserve), free_bytes }
     }
 
     /// Whether the leader and a quorum have disk space for a change of this size. If so, charges
@@ -196,19 +196,19 @@ impl DiskBudget {
     pub(crate) fn count_written(&self, bytes: u64) {
         // These bytes are written only once, so cancel out the write amplification factor that is
         // applied to the counter.
-        self.spent.fetch_add(bytes / WRITTEN_PER_BYTE, Ordering::Relaxed);
+        self.spent.fetch_add(bytes / WRITE_AMPLIFICATION, Ordering::Relaxed);
     }
 
     /// Whether a file of this size leaves enough space for the log.
     pub(crate) fn fits(&self, bytes: u64) -> bool {
-        self.storage().free_bytes >= bytes.saturating_add(floor(self.reserve))
+        self.storage().free_bytes >= bytes.saturating_add(full_threshold(self.reserve))
     }
 
-    pub(crate) fn voters(&self) -> MutexGuard<'_, Voters> {
+    pub(crate) fn voters(&self) -> MutexGuard<'_, VoterDisks> {
         self.voters.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn measured(&self) -> MutexGuard<'_, Storage> {
+    fn measured(&self) -> MutexGuard<'_, DiskStatus> {
         self.measured.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -222,12 +222,12 @@ fn file_system(mut dir: &Path) -> io::Result<rustix::fs::StatVfs> {
     }
 }
 
-fn floor_of_uses(reserve: u64) -> u64 {
+fn operations_threshold(reserve: u64) -> u64 {
     reserve / 4 * 3
 }
 
 /// Returns the free space below which the disk counts as full and log entries are rejected.
-fn floor(reserve: u64) -> u64 {
+fn full_threshold(reserve: u64) -> u64 {
     reserve / 2
 }
 
@@ -237,7 +237,7 @@ fn classify(before: StorageState, free: u64, reserve: u64) -> StorageState {
     let reaches = |threshold: u64, from_below: bool| {
         free >= if from_below { threshold + threshold / 8 } else { threshold }
     };
-    if !reaches(floor(reserve), before == StorageState::Full) {
+    if !reaches(full_threshold(reserve), before == StorageState::Full) {
         StorageState::Full
     } else if !reaches(reserve, before != StorageState::Ok) {
         StorageState::Low
@@ -251,16 +251,16 @@ mod tests {
     use super::*;
 
     #[derive(Debug)]
-    struct Fixed(AtomicU64);
+    struct FixedSpace(AtomicU64);
 
-    impl FreeSpace for Fixed {
+    impl FreeSpace for FixedSpace {
         fn free_bytes(&self, _: &Path) -> io::Result<u64> {
             Ok(self.0.load(Ordering::Relaxed))
         }
     }
 
     #[test]
-    fn a_state_is_left_with_something_to_spare() {
+    fn disk_state_improves_with_hysteresis() {
         use StorageState::{Full, Low, Ok};
         for (before, free, after) in [
             (Ok, 800, Ok),
@@ -281,7 +281,7 @@ mod tests {
 
     #[test]
     fn a_burst_is_refused_before_it_is_measured() {
-        let space = Arc::new(Fixed(AtomicU64::new(10_000)));
+        let space = Arc::new(FixedSpace(AtomicU64::new(10_000)));
         let budget =
             DiskBudget::new(Path::new("/"), space.clone(), 8_000).expect("free space is measured");
         assert!(budget.admit_change(false, 501));
@@ -293,7 +293,7 @@ mod tests {
             "free space is measured again before entries are rejected"
         );
         // A new measurement shows that the writes used less space than estimated.
-        assert_eq!(budget.measure(), Storage { state: StorageState::Ok, free_bytes: 10_000 });
+        assert_eq!(budget.measure(), DiskStatus { state: StorageState::Ok, free_bytes: 10_000 });
         assert!(budget.admit_change(false, 400));
         space.0.store(3_999, Ordering::Relaxed);
         assert_eq!(budget.measure().state, StorageState::Full);

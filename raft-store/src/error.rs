@@ -18,7 +18,7 @@ pub enum OpenError {
     #[error("{} holds no replica", .0.display())]
     Absent(PathBuf),
     #[error("{} belongs to another replica: {what}", dir.display())]
-    Foreign { dir: PathBuf, what: String },
+    WrongReplica { dir: PathBuf, what: String },
     #[error(transparent)]
     Log(#[from] wal::OpenError),
     /// The state has a newer format than this release supports. The data is untouched, and a newer
@@ -34,7 +34,7 @@ pub enum OpenError {
          node must not take part in Raft. Either restore the undamaged disk, or remove this \
          member and let it rejoin with an empty data directory under a new id"
     )]
-    WentBack { knows: String, what: String },
+    RolledBack { knows: String, what: String },
     /// The state machine's data is corrupt or missing, and this node cannot rebuild it.
     #[error(
         "the state cannot be rebuilt on this node: {why}. The log and the vote are intact. \
@@ -46,7 +46,7 @@ pub enum OpenError {
         "the state was damaged twice within an hour: {why}. Check this machine's disk and \
          memory, then empty {} or replace this member", quarantine.display()
     )]
-    DamagedAgain { why: String, quarantine: PathBuf },
+    RepeatedCorruption { why: String, quarantine: PathBuf },
     #[error(
         "the disk is full: {} has {free} bytes free, at least {needed} are needed to start. Nothing \
          was changed. Free some space and start again", dir.display()
@@ -62,16 +62,16 @@ pub enum OpenError {
 
 impl OpenError {
     /// Whether the error is caused by the stored data, so that a restart would fail the same way.
-    pub fn is_lasting(&self) -> bool {
+    pub fn is_permanent(&self) -> bool {
         match self {
-            Self::Foreign { .. }
+            Self::WrongReplica { .. }
             | Self::Format { .. }
             | Self::NewerFile { .. }
-            | Self::WentBack { .. }
+            | Self::RolledBack { .. }
             | Self::NoState { .. }
-            | Self::DamagedAgain { .. } => true,
+            | Self::RepeatedCorruption { .. } => true,
             Self::Log(error) => match error {
-                wal::OpenError::Foreign { .. }
+                wal::OpenError::WrongOwner { .. }
                 | wal::OpenError::NewerFormat { .. }
                 | wal::OpenError::Damaged { .. }
                 | wal::OpenError::NotEmpty { .. } => true,
@@ -128,7 +128,7 @@ pub enum MembershipError {
     NotLeader { leader: Option<NodeId> },
     /// The membership is unchanged. The message says whether a retry can help.
     #[error("the change is refused: {0}")]
-    Refused(String),
+    Rejected(String),
     /// The cluster may be in a joint configuration: check `status` and repeat the request.
     #[error("the outcome is unknown: {0}")]
     Unknown(&'static str),

@@ -3,9 +3,9 @@
 use tokio::sync::watch;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Fatal(watch::Sender<Option<String>>);
+pub(crate) struct FatalSignal(watch::Sender<Option<String>>);
 
-impl Fatal {
+impl FatalSignal {
     pub(crate) fn new() -> Self {
         Self(watch::Sender::new(None))
     }

@@ -45,21 +45,21 @@ mod subscribers;
 mod tests;
 mod types;
 
-pub use audit_files::{AuditFiles, Stretches, seed_leaves};
-pub use config::{Addresses, Config};
-pub use consensus::handler::Handler;
-pub use disk_budget::{AuditRoom, DiskSpace, FreeSpace, Storage, StorageState};
+pub use audit_files::{AuditFiles, LeafBatches, seed_leaves};
+pub use config::{AddressBook, Config};
+pub use consensus::handler::RaftHandler;
+pub use disk_budget::{AuditCapacity, DiskSpace, DiskStatus, FreeSpace, StorageState};
 pub use error::{
     BarrierError, MembershipError, OpenError, ProposeError, SnapshotError, TransferError,
 };
-pub use fencing::fence::Doubt;
-pub use leaves::{Stretch, Unheld};
+pub use fencing::fence::FenceReason;
+pub use leaves::{LeafBatch, LeafError};
 pub use metrics::METRICS;
 pub use recovery::{RecoveryPath, RecoveryReport};
-pub use replica::{Committed, Replica};
-pub use restore::seed::{Seeded, seed_replica};
-pub use restore::survivor::Survivor;
-pub use startup::Recovered;
-pub use state::{State, View};
-pub use status::{Role, StateDigest, Status};
+pub use replica::{CommittedCommand, Replica};
+pub use restore::seed::{SeedSummary, seed_replica};
+pub use restore::survivor::SurvivingReplica;
+pub use startup::RecoveredReplica;
+pub use state::{StateReader, View};
+pub use status::{ReplicaStatus, Role, StateDigest};
 pub use subscribers::Subscriber;

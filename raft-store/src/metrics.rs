@@ -1,6 +1,6 @@
 //! Prometheus metrics for Raft, the write-ahead log, the state and the disk.
 
-use telemetry::{Counter, Each, Gauge, Histogram, Label, Open, buckets};
+use telemetry::{Counter, DynamicVec, Gauge, Histogram, Label, StaticVec, buckets};
 
 use crate::disk_budget::StorageState;
 
@@ -73,15 +73,15 @@ telemetry::metrics! {
     /// Free space on the disk of `data_dir`, minus the estimated writes since the last measurement.
     STORAGE_FREE_BYTES: Gauge = "strongroom_storage_free_bytes";
     /// 1 for the current state of the disk: `ok`, `low`, `full`.
-    STORAGE_STATE: Each<StorageState, Gauge> = "strongroom_storage_state";
+    STORAGE_STATE: StaticVec<StorageState, Gauge> = "strongroom_storage_state";
     /// Changes rejected for lack of disk space on this node or on too many voters.
     STORAGE_REFUSED: Counter = "strongroom_storage_refused_total";
 
     /// 1 for the way the state was recovered at the last startup: `created`, `whole`,
     /// `from_snapshot`, `from_log`, `from_peer`.
-    RECOVERY_PATH: Open<Gauge> = "strongroom_recovery_path" by ["path"];
+    RECOVERY_PATH: DynamicVec<Gauge> = "strongroom_recovery_path" by ["path"];
     /// When all records and snapshots were last checked for damage, in Unix time.
     SCRUB_FINISHED: Gauge = "strongroom_scrub_finished_timestamp_seconds";
     /// Corruption found by the daily check of all stored data: `state`, `snapshot`, `audit`.
-    SCRUB_DAMAGE: Each<Damaged, Counter> = "strongroom_scrub_damage_total";
+    SCRUB_DAMAGE: StaticVec<Damaged, Counter> = "strongroom_scrub_damage_total";
 }

@@ -22,51 +22,55 @@ use std::sync::Arc;
 pub(crate) use self::compare::compare;
 #[cfg(test)]
 pub(crate) use self::fetch::FetchError;
-pub(crate) use self::fetch::Fetcher;
-pub(crate) use self::identity::Identity;
-pub(crate) use self::peer_client::OtherMembers;
-pub(crate) use self::rebuild::{Fetch, no_peers};
+pub(crate) use self::fetch::SnapshotFetcher;
+pub(crate) use self::identity::ReplicaIdentity;
+pub(crate) use self::peer_client::RecoveryClient;
+pub(crate) use self::rebuild::{FetchSnapshot, no_peers};
 pub use self::report::{RecoveryPath, RecoveryReport};
 use crate::config::Config;
 use crate::error::OpenError;
-use crate::fatal::Fatal;
-use crate::leaves::{LeafStore, Surplus};
+use crate::fatal::FatalSignal;
+use crate::leaves::{ExtraLeaves, LeafStore};
 use crate::metrics::{WAL_SYNC_SECONDS, WAL_SYNCS};
-use crate::snapshots::{Origin, SnapshotDirectory};
-use crate::state::{Generations, Loaded, Store, Unreadable, View};
-use crate::storage::digest::SetKey;
+use crate::snapshots::{SnapshotDirectory, SnapshotOrigin};
+use crate::state::{FormatCheckError, Generations, OpenGeneration, StateStore, View};
+use crate::storage::digest::DigestKey;
 use crate::storage::files::{make_dir, read};
 
 /// The open log, state and snapshots of a recovered replica.
-pub(crate) struct Opened {
+pub(crate) struct OpenStorage {
     pub(crate) lock: File,
     pub(crate) log: wal::Log,
-    pub(crate) store: Arc<Store>,
+    pub(crate) store: Arc<StateStore>,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
     pub(crate) report: RecoveryReport,
 }
 
-pub(crate) fn create(config: &Config, fatal: &Fatal) -> Result<Opened, OpenError> {
+pub(crate) fn create(config: &Config, fatal: &FatalSignal) -> Result<OpenStorage, OpenError> {
     let lock = lock_empty_dir(config)?;
     let log = wal::Log::create(&config.dir.join("log"), log_options(config))?;
     let (generations, snapshots) = open_directories(config)?;
     let loaded = rebuild::empty(&generations)?;
     // Write `node.json` last, because its presence marks the replica as fully created.
-    Identity::of(config).write(config)?;
+    ReplicaIdentity::from_config(config).write(config)?;
     let report = RecoveryReport {
         path: RecoveryPath::Created,
         quarantined: None,
         trimmed_log_bytes: 0,
-        applied_index: loaded.note.index(),
+        applied_index: loaded.meta.index(),
         last_log_index: 0,
         compared_with: Vec::new(),
         doubted_by: None,
     };
     let store = open_store(config, fatal, generations, loaded, &snapshots)?;
-    Ok(Opened { lock, log, store, snapshots: Arc::new(snapshots), report })
+    Ok(OpenStorage { lock, log, store, snapshots: Arc::new(snapshots), report })
 }
 
-pub(crate) fn open(config: &Config, fatal: &Fatal, fetch: Fetch<'_>) -> Result<Opened, OpenError> {
+pub(crate) fn open(
+    config: &Config,
+    fatal: &FatalSignal,
+    fetch: FetchSnapshot<'_>,
+) -> Result<OpenStorage, OpenError> {
     let dir = &config.dir;
     let path = dir.join("node.json");
     let identity = match read(&*config.files, &path) {
@@ -76,23 +80,23 @@ pub(crate) fn open(config: &Config, fatal: &Fatal, fetch: Fetch<'_>) -> Result<O
         identity => identity.map_err(OpenError::io(&path))?,
     };
     let lock = lock(dir)?;
-    Identity::of(config).check(dir, &identity)?;
+    ReplicaIdentity::from_config(config).check(dir, &identity)?;
     let (log, recovered) = wal::Log::open(&dir.join("log"), log_options(config))?;
     let (generations, snapshots) = open_directories(config)?;
     let (loaded, path, quarantined) = rebuild::open_state(&generations, &snapshots, &log, fetch)?;
     let last_log_index = recovered.last.map_or(0, |(index, _)| index);
-    check_reach(&loaded, &snapshots, last_log_index)?;
+    check_log_covers_state(&loaded, &snapshots, last_log_index)?;
     let report = RecoveryReport {
         path,
         quarantined,
         trimmed_log_bytes: recovered.trimmed_bytes,
-        applied_index: loaded.note.index(),
+        applied_index: loaded.meta.index(),
         last_log_index,
         compared_with: Vec::new(),
         doubted_by: None,
     };
     let store = open_store(config, fatal, generations, loaded, &snapshots)?;
-    Ok(Opened { lock, log, store, snapshots: Arc::new(snapshots), report })
+    Ok(OpenStorage { lock, log, store, snapshots: Arc::new(snapshots), report })
 }
 
 /// Locks an empty directory, to create a replica in it.
@@ -119,7 +123,7 @@ fn lock(dir: &Path) -> Result<File, OpenError> {
 }
 
 pub(crate) fn log_options(config: &Config) -> wal::Options {
-    let identity = wal::Identity { cluster: config.cluster.0, node: config.node.0 };
+    let identity = wal::LogOwner { cluster: config.cluster.0, node: config.node.0 };
     wal::Options {
         segment_bytes: config.segment_bytes,
         idle_mark: config.log_idle_mark,
@@ -136,8 +140,8 @@ pub(crate) fn open_directories(
     config: &Config,
 ) -> Result<(Generations, SnapshotDirectory), OpenError> {
     let (state, dir) = (config.dir.join("state"), config.dir.join("snapshots"));
-    let key = SetKey::new(&config.lineage.0);
-    let origin = Origin { cluster: config.cluster, lineage: config.lineage };
+    let key = DigestKey::new(&config.lineage.0);
+    let origin = SnapshotOrigin { cluster: config.cluster, lineage: config.lineage };
     let (files, quarantine) = (&config.files, config.dir.join("quarantine"));
     let snapshots =
         SnapshotDirectory::open(Arc::clone(files), dir.clone(), &quarantine, origin, key.clone());
@@ -150,40 +154,40 @@ pub(crate) fn open_directories(
 /// Fails if the state is ahead of the log. Entries are applied only once durable, so this means
 /// that the log has lost entries. The exception is a crash between installing a snapshot and the
 /// purge that follows.
-fn check_reach(
-    loaded: &Loaded,
+fn check_log_covers_state(
+    loaded: &OpenGeneration,
     snapshots: &SnapshotDirectory,
     last_log_index: u64,
 ) -> Result<(), OpenError> {
-    let applied = loaded.note.index();
+    let applied = loaded.meta.index();
     let installed = || snapshots.all().iter().any(|snapshot| snapshot.index() == applied);
     if applied <= last_log_index || installed() {
         return Ok(());
     }
     let what = format!("entry {applied} was applied, and the log ends at {last_log_index}");
-    Err(OpenError::WentBack { knows: "its own state".into(), what })
+    Err(OpenError::RolledBack { knows: "its own state".into(), what })
 }
 
 fn open_store(
     config: &Config,
-    fatal: &Fatal,
+    fatal: &FatalSignal,
     generations: Generations,
-    loaded: Loaded,
+    loaded: OpenGeneration,
     snapshots: &SnapshotDirectory,
-) -> Result<Arc<Store>, OpenError> {
-    View::of(&loaded).check_format(config.format_max).map_err(|error| match error {
-        Unreadable::Newer(newer) => OpenError::Format { dir: config.dir.clone(), newer },
-        Unreadable::Broken(broken) => OpenError::NoState { why: broken.to_string() },
+) -> Result<Arc<StateStore>, OpenError> {
+    View::new(&loaded).check_format(config.format_max).map_err(|error| match error {
+        FormatCheckError::Newer(newer) => OpenError::Format { dir: config.dir.clone(), newer },
+        FormatCheckError::Broken(broken) => OpenError::NoState { why: broken.to_string() },
     })?;
     // Sync the state now, because the log may later be purged up to its index.
     let synced = generations.sync(loaded.number, &loaded.tree);
     synced.map_err(OpenError::io(generations.path(loaded.number)))?;
     // If a snapshot is newer than the state, openraft installs it at startup.
-    let is_behind = snapshots.newest().is_some_and(|file| file.index() > loaded.note.index());
-    let surplus = if is_behind { Surplus::Kept } else { Surplus::Cut };
-    let leaves = LeafStore::open(config, &View::of(&loaded), surplus)
+    let is_behind = snapshots.newest().is_some_and(|file| file.index() > loaded.meta.index());
+    let surplus = if is_behind { ExtraLeaves::Keep } else { ExtraLeaves::Truncate };
+    let leaves = LeafStore::open(config, &View::new(&loaded), surplus)
         .map_err(OpenError::io(config.audit_dir()))?;
-    let store = Store::new(generations, loaded, leaves, fatal.clone());
+    let store = StateStore::new(generations, loaded, leaves, fatal.clone());
     let store = store.map_err(OpenError::io(&config.dir))?;
     snapshots.set_base(store.base());
     Ok(store)

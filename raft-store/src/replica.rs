@@ -24,48 +24,48 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use transport::BoxFuture;
 
-pub use self::proposals::Committed;
+pub use self::proposals::CommittedCommand;
 use crate::audit_files::AuditFiles;
-use crate::consensus::handler::Handler;
-use crate::consensus::leader_watch::Leader;
+use crate::consensus::handler::RaftHandler;
+use crate::consensus::leader_watch::CurrentLeader;
 use crate::consensus::raft::{Raft, skip_to_term, term};
-use crate::consensus::readiness::Progress;
+use crate::consensus::readiness::LogProgress;
 use crate::consensus::runtime::RaftRuntime;
-use crate::disk_budget::{AuditRoom, DiskBudget, Storage};
-use crate::fatal::Fatal;
-use crate::fencing::fence::Doubt;
+use crate::disk_budget::{AuditCapacity, DiskBudget, DiskStatus};
+use crate::fatal::FatalSignal;
+use crate::fencing::fence::FenceReason;
 use crate::recovery::RecoveryReport;
 use crate::snapshots::{SnapshotDirectory, size_estimate};
-use crate::state::{State, Store};
-use crate::status::{Role, StateDigest, Status};
+use crate::state::{StateReader, StateStore};
+use crate::status::{ReplicaStatus, Role, StateDigest};
 use crate::subscribers::{Subscriber, Subscribers};
 use crate::types::{TypeConfig, index_of};
 
 /// A shared handle to a running replica. The replica stops on [`Replica::stop`] or when the last
 /// clone is dropped.
 #[derive(Clone)]
-pub struct Replica(pub(crate) Arc<Inner>);
+pub struct Replica(pub(crate) Arc<ReplicaInner>);
 
-pub(crate) struct Inner {
+pub(crate) struct ReplicaInner {
     pub(crate) node: NodeId,
     pub(crate) raft: Raft,
     pub(crate) log: wal::Log,
-    pub(crate) store: Arc<Store>,
+    pub(crate) store: Arc<StateStore>,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
     pub(crate) budget: Arc<DiskBudget>,
-    pub(crate) handler: Handler,
-    pub(crate) leader: watch::Receiver<Leader>,
+    pub(crate) handler: RaftHandler,
+    pub(crate) leader: watch::Receiver<CurrentLeader>,
     pub(crate) subscribers: Subscribers,
     /// The time needed to detect a leader failure and elect a new leader.
     pub(crate) election_time: Duration,
     /// Serializes leadership transfers.
-    pub(crate) transferring: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) transfer_lock: Arc<tokio::sync::Mutex<()>>,
     /// Each proposal in flight holds a read lock. A leadership transfer takes the write lock, so
     /// that proposals finish first and have a known outcome.
-    pub(crate) proposing: Arc<tokio::sync::RwLock<()>>,
+    pub(crate) proposal_lock: Arc<tokio::sync::RwLock<()>>,
     /// Serializes membership changes, each of which writes two log entries.
-    pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
-    pub(crate) fatal: Fatal,
+    pub(crate) membership_lock: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) fatal: FatalSignal,
     pub(crate) recovery: RecoveryReport,
     pub(crate) runtime: RaftRuntime,
     /// The lock file of the data directory. It is released last, after all writers have stopped.
@@ -74,7 +74,7 @@ pub(crate) struct Inner {
 
 impl Replica {
     /// Returns the handler for peer RPCs on the `Raft` and `Snapshot` channels.
-    pub fn handler(&self) -> Handler {
+    pub fn handler(&self) -> RaftHandler {
         self.0.handler.clone()
     }
 
@@ -84,8 +84,8 @@ impl Replica {
     }
 
     /// Returns a read-only handle to the records, which can outlive this `Replica`.
-    pub fn state(&self) -> State {
-        State(Arc::clone(&self.0.store))
+    pub fn state(&self) -> StateReader {
+        StateReader(Arc::clone(&self.0.store))
     }
 
     /// Returns a handle to this node's audit log files.
@@ -94,14 +94,14 @@ impl Replica {
     }
 
     /// Measures the disk space available to the audit files.
-    pub fn audit_room(&self) -> io::Result<AuditRoom> {
-        self.0.budget.audit_room(size_estimate(&self.0.store.note()))
+    pub fn audit_capacity(&self) -> io::Result<AuditCapacity> {
+        self.0.budget.audit_capacity(size_estimate(&self.0.store.meta()))
     }
 
     /// Whether this node and a quorum have disk space for the audit records of cryptographic
     /// operations.
-    pub fn has_room_for_uses(&self) -> bool {
-        self.0.budget.has_room_for_uses()
+    pub fn has_space_for_operations(&self) -> bool {
+        self.0.budget.has_space_for_operations()
     }
 
     /// Returns Raft's dedicated runtime. Serve peer connections on it, so that API load does not
@@ -111,9 +111,9 @@ impl Replica {
     }
 
     /// Returns this replica's current role, log positions, membership and disk status.
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> ReplicaStatus {
         let metrics = self.0.raft.metrics().borrow_watched().clone();
-        let note = self.0.store.note();
+        let state_meta = self.0.store.meta();
         let membership = metrics.membership_config.membership();
         let replication = metrics.replication.map(|replication| {
             let matched =
@@ -121,13 +121,13 @@ impl Replica {
             replication.into_iter().map(matched).collect::<BTreeMap<_, _>>()
         });
         let quorum_ack = metrics.last_quorum_acked.map(|at| at.elapsed().as_millis());
-        Status {
+        ReplicaStatus {
             id: self.0.node,
             role: role(metrics.state),
             leader: metrics.current_leader.map(NodeId),
             term: metrics.current_term,
-            commit_index: index_of(metrics.local_committed.as_ref()).max(note.index()),
-            applied_index: note.index(),
+            commit_index: index_of(metrics.local_committed.as_ref()).max(state_meta.index()),
+            applied_index: state_meta.index(),
             durable_index: self.0.store.durable_index(),
             last_log_index: metrics.last_log_index.unwrap_or(0),
             purged_index: index_of(metrics.purged.as_ref()),
@@ -141,9 +141,12 @@ impl Replica {
             replication,
             millis_since_quorum_ack: quorum_ack
                 .map(|millis| u64::try_from(millis).unwrap_or(u64::MAX)),
-            state_digest: StateDigest { index: note.index(), value: note.digest.to_hex() },
-            state_records: note.records,
-            state_bytes: note.bytes,
+            state_digest: StateDigest {
+                index: state_meta.index(),
+                value: state_meta.digest.to_hex(),
+            },
+            state_records: state_meta.records,
+            state_bytes: state_meta.bytes,
             storage: self.storage(),
             storage_of: self
                 .0
@@ -162,10 +165,10 @@ impl Replica {
     /// truncated entries) and reached the first commit index that a leader sent. Once true, it
     /// stays true.
     pub fn is_recovered(&self) -> bool {
-        self.0.handler.readiness.is_reached(Progress {
-            applied: self.0.store.note().index(),
+        self.0.handler.readiness.is_reached(LogProgress {
+            applied: self.0.store.meta().index(),
             last: self.0.log.state().last.map_or(0, |(index, _)| index),
-            leads: self.0.raft.metrics().borrow_watched().state.is_leader(),
+            is_leader: self.0.raft.metrics().borrow_watched().state.is_leader(),
         })
     }
 
@@ -176,7 +179,7 @@ impl Replica {
     }
 
     /// The state of this node's disk.
-    pub fn storage(&self) -> Storage {
+    pub fn storage(&self) -> DiskStatus {
         self.0.budget.storage()
     }
 
@@ -188,20 +191,20 @@ impl Replica {
 
     /// Returns the time since this node last knew of a live leader, or `None` if it has seen none
     /// since startup.
-    pub fn led_ago(&self) -> Option<Duration> {
-        self.0.handler.contact.led_ago()
+    pub fn time_since_leader(&self) -> Option<Duration> {
+        self.0.handler.contact.time_since_leader()
     }
 
     /// Whether this node knew of a live leader within the last `span`. Use this to distinguish a
     /// brief election from an outage.
-    pub fn was_led_within(&self, span: Duration) -> bool {
-        self.led_ago().is_some_and(|ago| ago < span)
+    pub fn had_leader_within(&self, span: Duration) -> bool {
+        self.time_since_leader().is_some_and(|ago| ago < span)
     }
 
     /// Sets whether this node may start elections. Disable this while it cannot serve requests. It
     /// still votes and accepts leadership transfers.
-    pub fn may_campaign(&self, yes: bool) {
-        self.0.raft.runtime_config().elect(yes);
+    pub fn set_may_campaign(&self, enabled: bool) {
+        self.0.raft.runtime_config().elect(enabled);
     }
 
     /// Stops participating in Raft until the process exits. The replica no longer votes,
@@ -211,23 +214,23 @@ impl Replica {
     }
 
     /// Watches whether this node is fenced (barred from voting and acknowledging entries), and why.
-    pub fn watch_doubt(&self) -> watch::Receiver<Option<Doubt>> {
-        self.0.handler.doubts.watch()
+    pub fn watch_fence(&self) -> watch::Receiver<Option<FenceReason>> {
+        self.0.handler.fence_state.watch()
     }
 
     /// Lifts the fence at an operator's request, and returns the peer whose data-loss report was
     /// overruled. The node still never votes again in the reported terms.
-    pub fn end_doubt(&self) -> BoxFuture<'_, io::Result<Option<NodeId>>> {
+    pub fn lift_fence(&self) -> BoxFuture<'_, io::Result<Option<NodeId>>> {
         Box::pin(async move {
-            let (raft, doubts) = (&self.0.raft, &self.0.handler.doubts);
+            let (raft, fence_state) = (&self.0.raft, &self.0.handler.fence_state);
             let mut overruled = None;
-            while let Some(doubt) = doubts.current() {
-                doubts.overrule(doubt.by);
+            while let Some(reason) = fence_state.current() {
+                fence_state.overrule(reason.by);
                 // Skip the current term too, because its leader may rely on entries that this node
                 // has lost.
-                skip_to_term(raft, doubt.term.max(term(raft)) + 1).await?;
-                doubts.end(&doubt)?;
-                overruled = Some(doubt.by);
+                skip_to_term(raft, reason.term.max(term(raft)) + 1).await?;
+                fence_state.lift(&reason)?;
+                overruled = Some(reason.by);
             }
             Ok(overruled)
         })
@@ -257,7 +260,7 @@ impl Replica {
                 Ok(Err(error)) => tracing::warn!(%error, "the log was not closed cleanly"),
                 Err(error) => tracing::warn!(%error, "the log was not closed"),
             }
-            self.0.end();
+            self.0.shut_down();
         })
     }
 
@@ -269,16 +272,16 @@ impl Replica {
 
     /// Simulates a crash: stops without flushing the state or notifying peers.
     #[cfg(test)]
-    pub(crate) fn abandon(self) {
+    pub(crate) fn crash(self) {
         self.0.runtime.join();
         self.0.store.close();
         self.0.log.clone().close().expect("it closes");
-        self.0.end();
+        self.0.shut_down();
     }
 
     /// Returns the current term if this node believes it is the leader. Otherwise the error holds
     /// the known leader, if any.
-    fn leading(&self) -> Result<u64, Option<NodeId>> {
+    fn leader_term(&self) -> Result<u64, Option<NodeId>> {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow_watched();
         if metrics.state == ServerState::Leader {
@@ -301,17 +304,17 @@ impl fmt::Debug for Replica {
     }
 }
 
-impl Inner {
-    fn end(&self) {
+impl ReplicaInner {
+    fn shut_down(&self) {
         self.store.leaves().close();
-        self.runtime.end();
+        self.runtime.shut_down();
         self.lock.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
 }
 
-impl Drop for Inner {
+impl Drop for ReplicaInner {
     fn drop(&mut self) {
-        self.end();
+        self.shut_down();
     }
 }
 

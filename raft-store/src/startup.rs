@@ -8,39 +8,39 @@ use tokio::sync::watch;
 use transport::{BoxFuture, Peers};
 
 use crate::audit_files::AuditFiles;
-use crate::config::{Addresses, Config};
-use crate::consensus::handler::Handler;
-use crate::consensus::heartbeats::Heartbeats;
+use crate::config::{AddressBook, Config};
+use crate::consensus::handler::RaftHandler;
+use crate::consensus::heartbeats::HeartbeatSender;
 use crate::consensus::housekeeping::Housekeeping;
 use crate::consensus::leader_watch::LeaderWatch;
 use crate::consensus::log_store::LogStore;
-use crate::consensus::network::Network;
+use crate::consensus::network::RaftTransport;
 use crate::consensus::raft::{Raft, raft_config};
 use crate::consensus::readiness::Readiness;
 use crate::consensus::runtime::RaftRuntime;
 use crate::disk_budget::DiskBudget;
 use crate::error::OpenError;
-use crate::fatal::Fatal;
+use crate::fatal::FatalSignal;
 use crate::fencing::durable_state::DurableState;
-use crate::fencing::fence::Doubts;
-use crate::fencing::promises::Promises;
-use crate::fencing::resync::Inquiry;
+use crate::fencing::fence::FenceState;
+use crate::fencing::promises::PromiseTracker;
+use crate::fencing::resync::ResyncTask;
 use crate::metrics::RECOVERY_PATH;
-use crate::recovery::{self, Fetcher, Opened, OtherMembers, RecoveryReport};
-use crate::replica::{Inner, Replica};
-use crate::state::{LogWeight, State, StateMachine};
-use crate::storage::scrub::{Scrub, scrub_leaves};
+use crate::recovery::{self, OpenStorage, RecoveryClient, RecoveryReport, SnapshotFetcher};
+use crate::replica::{Replica, ReplicaInner};
+use crate::state::{LogSize, StateMachine, StateReader};
+use crate::storage::scrub::{Scrubber, scrub_leaves};
 
 /// A replica whose files are recovered but which does not vote or acknowledge entries yet.
 ///
 /// Its records can be read, so the node can find its peers, and it responds to the queries that
 /// peers make during their own startup.
-pub struct Recovered {
+pub struct RecoveredReplica {
     config: Config,
-    others: OtherMembers,
-    opened: Opened,
-    handler: Handler,
-    fatal: Fatal,
+    others: RecoveryClient,
+    opened: OpenStorage,
+    handler: RaftHandler,
+    fatal: FatalSignal,
     runtime: RaftRuntime,
 }
 
@@ -50,9 +50,9 @@ impl Replica {
     pub async fn create(
         config: Config,
         peers: Peers,
-        addresses: Arc<dyn Addresses>,
+        addresses: Arc<dyn AddressBook>,
     ) -> Result<Self, OpenError> {
-        let created = Recovered::create(config, peers, addresses).await?;
+        let created = RecoveredReplica::create(config, peers, addresses).await?;
         Ok(created.start().await?.0)
     }
 
@@ -60,18 +60,18 @@ impl Replica {
     pub async fn open(
         config: Config,
         peers: Peers,
-        addresses: Arc<dyn Addresses>,
+        addresses: Arc<dyn AddressBook>,
     ) -> Result<(Self, RecoveryReport), OpenError> {
-        Recovered::open(config, peers, addresses).await?.start().await
+        RecoveredReplica::open(config, peers, addresses).await?.start().await
     }
 }
 
-impl Recovered {
+impl RecoveredReplica {
     /// Creates a replica in an empty directory.
     pub fn create(
         config: Config,
         peers: Peers,
-        addresses: Arc<dyn Addresses>,
+        addresses: Arc<dyn AddressBook>,
     ) -> BoxFuture<'static, Result<Self, OpenError>> {
         Box::pin(async move {
             Self::recover(config, peers, addresses, |config, fatal, _| {
@@ -85,7 +85,7 @@ impl Recovered {
     pub fn open(
         config: Config,
         peers: Peers,
-        addresses: Arc<dyn Addresses>,
+        addresses: Arc<dyn AddressBook>,
     ) -> BoxFuture<'static, Result<Self, OpenError>> {
         Box::pin(async move {
             Self::recover(config, peers, addresses, |config, fatal, fetcher| {
@@ -97,13 +97,13 @@ impl Recovered {
 
     /// Returns the handler for peer RPCs. Serve it before calling `start`, so that peers that are
     /// also starting get responses.
-    pub fn handler(&self) -> Handler {
+    pub fn handler(&self) -> RaftHandler {
         self.handler.clone()
     }
 
     /// Returns read access to the recovered records.
-    pub fn state(&self) -> State {
-        State(Arc::clone(&self.opened.store))
+    pub fn state(&self) -> StateReader {
+        StateReader(Arc::clone(&self.opened.store))
     }
 
     /// Returns Raft's dedicated runtime. Serve peer connections on it, so that API load does not
@@ -117,23 +117,23 @@ impl Recovered {
     pub fn start(self) -> BoxFuture<'static, Result<(Replica, RecoveryReport), OpenError>> {
         Box::pin(async move {
             let Self { config, others, opened, handler, fatal, runtime } = self;
-            let Opened { lock, log, store, snapshots, mut report } = opened;
+            let OpenStorage { lock, log, store, snapshots, mut report } = opened;
             let durable = DurableState::new(log.clone(), Arc::clone(&store));
             let budget = Arc::clone(&handler.budget);
-            let OtherMembers { peers, addresses, .. } = others.clone();
+            let RecoveryClient { peers, addresses, .. } = others.clone();
             // Query the peers on Raft's runtime, because connections stay on the runtime that
             // opened them.
-            let (doubts, asked) = (Arc::clone(&handler.doubts), others.clone());
-            let compare = async move { recovery::compare(&doubts, &asked).await };
+            let (fence_state, asked) = (Arc::clone(&handler.fence_state), others.clone());
+            let compare = async move { recovery::compare(&fence_state, &asked).await };
             let compared = runtime.handle().spawn(compare).await;
             report.compared_with =
                 compared.map_err(|error| OpenError::Raft(error.to_string()))??;
-            report.doubted_by = handler.doubts.current().map(|doubt| doubt.by);
+            report.doubted_by = handler.fence_state.current().map(|doubt| doubt.by);
             publish(&report);
 
-            let weight = Arc::new(LogWeight::default());
+            let weight = Arc::new(LogSize::default());
             let snapshot = snapshots.newest().map_or(0, |file| file.index());
-            let since = log.entry_sizes(snapshot + 1..=store.note().index());
+            let since = log.entry_sizes(snapshot + 1..=store.meta().index());
             weight.add(since.iter().map(|(_, bytes)| *bytes as u64).sum());
 
             let machine = StateMachine::new(
@@ -146,19 +146,19 @@ impl Recovered {
             );
             let subscribers = machine.subscribers();
             let log_store = LogStore::new(log.clone(), Some(Arc::clone(&store)));
-            let network = Network {
+            let network = RaftTransport {
                 peers,
                 addresses,
                 snapshots: Arc::clone(&snapshots),
                 budget: Arc::clone(&budget),
                 promises: Arc::clone(&handler.promises),
                 durable: durable.clone(),
-                doubts: Arc::clone(&handler.doubts),
-                disbelief: Arc::clone(&handler.disbelief),
+                fence_state: Arc::clone(&handler.fence_state),
+                invalid_messages: Arc::clone(&handler.invalid_messages),
                 successor: Arc::clone(&handler.successor),
                 withdrawn: Arc::clone(&handler.withdrawn),
-                cut_below: Arc::default(),
-                silent: Arc::default(),
+                min_send_index: Arc::default(),
+                heartbeats_paused: Arc::default(),
             };
             let raft = start_raft(&config, &runtime, network.clone(), log_store, machine).await?;
             let _ = handler.raft.set(raft.clone());
@@ -171,46 +171,50 @@ impl Recovered {
                 raft: raft.clone(),
                 leader: leader_sender,
                 contact: Arc::clone(&handler.contact),
-                silence_max: election_time,
+                contact_timeout: election_time,
                 budget: Arc::clone(&budget),
                 fatal: fatal.clone(),
-                ending: runtime.ending(),
+                shutting_down: runtime.shutting_down(),
             };
             runtime.handle().spawn(leader_watch.run());
-            let inquiry = Inquiry {
+            let inquiry = ResyncTask {
                 raft: raft.clone(),
-                doubts: Arc::clone(&handler.doubts),
+                fence_state: Arc::clone(&handler.fence_state),
                 durable,
                 others,
                 snapshots: Arc::clone(&snapshots),
                 fatal: fatal.clone(),
             };
             runtime.handle().spawn(inquiry.run());
-            let (disbelief, contact) =
-                (Arc::clone(&handler.disbelief), Arc::clone(&handler.contact));
-            runtime.handle().spawn(disbelief.close_gaps(raft.clone(), contact, election_time * 3));
-            let heartbeats = Heartbeats {
+            let (invalid_messages, contact) =
+                (Arc::clone(&handler.invalid_messages), Arc::clone(&handler.contact));
+            runtime.handle().spawn(invalid_messages.close_term_gaps(
+                raft.clone(),
+                contact,
+                election_time * 3,
+            ));
+            let heartbeats = HeartbeatSender {
                 raft: raft.clone(),
                 network: network.clone(),
                 contact: Arc::clone(&handler.contact),
-                every: config.heartbeat,
+                period: config.heartbeat,
                 lease: config.election_max,
             };
-            runtime.handle().spawn(heartbeats.keep());
+            runtime.handle().spawn(heartbeats.run());
             let changing = Arc::default();
             let housekeeping = Housekeeping {
                 raft: raft.clone(),
                 store: Arc::clone(&store),
                 snapshots: Arc::clone(&snapshots),
-                weight,
+                log_size: weight,
                 budget: Arc::clone(&budget),
                 network,
-                changing: Arc::clone(&changing),
+                membership_lock: Arc::clone(&changing),
                 snapshot_log_bytes: config.snapshot_log_bytes,
                 interval: config.housekeeping,
             };
             runtime.handle().spawn(housekeeping.run());
-            let scrub = Scrub {
+            let scrub = Scrubber {
                 raft: raft.clone(),
                 store: Arc::clone(&store),
                 snapshots: Arc::clone(&snapshots),
@@ -220,7 +224,7 @@ impl Recovered {
             runtime
                 .handle()
                 .spawn(scrub_leaves(AuditFiles(Arc::clone(&store)), config.scrub_interval));
-            let inner = Inner {
+            let inner = ReplicaInner {
                 node: config.node,
                 raft,
                 log,
@@ -231,9 +235,9 @@ impl Recovered {
                 leader,
                 subscribers,
                 election_time,
-                transferring: Arc::default(),
-                proposing: Arc::default(),
-                changing,
+                transfer_lock: Arc::default(),
+                proposal_lock: Arc::default(),
+                membership_lock: changing,
                 fatal,
                 recovery: report.clone(),
                 runtime,
@@ -246,13 +250,13 @@ impl Recovered {
     async fn recover(
         config: Config,
         peers: Peers,
-        addresses: Arc<dyn Addresses>,
-        recover: fn(&Config, &Fatal, &Fetcher) -> Result<Opened, OpenError>,
+        addresses: Arc<dyn AddressBook>,
+        recover: fn(&Config, &FatalSignal, &SnapshotFetcher) -> Result<OpenStorage, OpenError>,
     ) -> Result<Self, OpenError> {
-        let fatal = Fatal::new();
+        let fatal = FatalSignal::new();
         let runtime = RaftRuntime::start().map_err(OpenError::io(&config.dir))?;
-        let others = OtherMembers { me: config.node, peers, addresses };
-        let fetcher = Fetcher { others: others.clone(), runtime: runtime.handle() };
+        let others = RecoveryClient { own_id: config.node, peers, addresses };
+        let fetcher = SnapshotFetcher { others: others.clone(), runtime: runtime.handle() };
         let (config, opened) = {
             let fatal = fatal.clone();
             let recovered = tokio::task::spawn_blocking(move || {
@@ -266,17 +270,21 @@ impl Recovered {
         let budget = DiskBudget::new(&config.dir, Arc::clone(&config.space), config.reserve_bytes);
         let budget = budget.map(|budget| budget.with_audit_disk(config.audit_disk.clone()));
         let durable = DurableState::new(opened.log.clone(), Arc::clone(&opened.store));
-        let disbelief = Arc::default();
-        let handler = Handler {
+        let invalid_messages = Arc::default();
+        let handler = RaftHandler {
             uploads: Arc::default(),
             budget: Arc::new(budget.map_err(OpenError::io(&config.dir))?),
             raft: Arc::new(OnceLock::new()),
             snapshots: Arc::clone(&opened.snapshots),
-            promises: Arc::new(Promises::default()),
-            doubts: Arc::new(Doubts::open(&config, durable, Arc::clone(&disbelief))?),
-            disbelief,
+            promises: Arc::new(PromiseTracker::default()),
+            fence_state: Arc::new(FenceState::open(
+                &config,
+                durable,
+                Arc::clone(&invalid_messages),
+            )?),
+            invalid_messages,
             successor: Arc::default(),
-            state: State(Arc::clone(&opened.store)),
+            state: StateReader(Arc::clone(&opened.store)),
             readiness: Arc::new(Readiness::new(opened.report.last_log_index)),
             contact: Arc::default(),
             fatal: fatal.clone(),
@@ -286,7 +294,7 @@ impl Recovered {
     }
 }
 
-impl std::fmt::Debug for Recovered {
+impl std::fmt::Debug for RecoveredReplica {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Recovered").field("report", &self.opened.report).finish_non_exhaustive()
     }
@@ -295,7 +303,7 @@ impl std::fmt::Debug for Recovered {
 async fn start_raft(
     config: &Config,
     runtime: &RaftRuntime,
-    network: Network,
+    network: RaftTransport,
     log_store: LogStore,
     machine: StateMachine,
 ) -> Result<Raft, OpenError> {
@@ -316,8 +324,8 @@ fn publish(report: &RecoveryReport) {
 /// Fails if the disk is too full for recovery, which writes markers and may rebuild the state. A
 /// half-finished write would look like corruption.
 fn check_free_space(config: &Config) -> Result<(), OpenError> {
-    const PART_OF_RESERVE: u64 = 32;
-    let (dir, needed) = (config.dir.clone(), config.reserve_bytes / PART_OF_RESERVE);
+    const RESERVE_DIVISOR: u64 = 32;
+    let (dir, needed) = (config.dir.clone(), config.reserve_bytes / RESERVE_DIVISOR);
     let free = config.space.free_bytes(&dir).map_err(OpenError::io(&dir))?;
     if free < needed { Err(OpenError::StorageFull { dir, free, needed }) } else { Ok(()) }
 }

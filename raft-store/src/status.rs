@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model_types::NodeId;
 use serde::Serialize;
 
-use crate::disk_budget::Storage;
+use crate::disk_budget::DiskStatus;
 use crate::recovery::RecoveryReport;
 
 /// A replica's Raft role.
@@ -29,7 +29,7 @@ pub struct StateDigest {
 
 /// A replica's role, log positions, membership and disk status.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Status {
+pub struct ReplicaStatus {
     pub id: NodeId,
     pub role: Role,
     pub leader: Option<NodeId>,
@@ -51,9 +51,9 @@ pub struct Status {
     pub state_digest: StateDigest,
     pub state_records: u64,
     pub state_bytes: u64,
-    pub storage: Storage,
+    pub storage: DiskStatus,
     /// The disk status that each other voter reported. Filled only on the leader.
-    pub storage_of: BTreeMap<NodeId, Storage>,
+    pub storage_of: BTreeMap<NodeId, DiskStatus>,
     pub recovery: RecoveryReport,
     /// The Unix time in seconds at which a scrub last found all records intact.
     pub scrubbed_at: Option<u64>,

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use model::{Change, Receipt, Touched};
+use model::{Change, KeyNotification, Receipt};
 
 /// Receives applied changes in log order, after the records are updated and before the proposer
 /// gets its response. Callbacks run on the state machine's thread, so they must be fast and must
@@ -14,7 +14,7 @@ pub trait Subscriber: Send + Sync {
 
     /// Called with the keys whose records a batch of log entries wrote, whatever the kind of
     /// change.
-    fn touched(&self, _keys: &[Touched]) {}
+    fn touched(&self, _keys: &[KeyNotification]) {}
 
     /// Called with new audit leaves and the index of the first one, before the records are updated.
     fn appended(&self, _first: u64, _leaves: &[u8]) {}
@@ -35,7 +35,7 @@ impl Subscribers {
         self.each(|subscriber| subscriber.applied(change, receipt));
     }
 
-    pub(crate) fn touched(&self, keys: &[Touched]) {
+    pub(crate) fn touched(&self, keys: &[KeyNotification]) {
         if !keys.is_empty() {
             self.each(|subscriber| subscriber.touched(keys));
         }
@@ -49,9 +49,9 @@ impl Subscribers {
         self.each(|subscriber| subscriber.replaced());
     }
 
-    fn each(&self, tell: impl Fn(&dyn Subscriber)) {
+    fn each(&self, notify: impl Fn(&dyn Subscriber)) {
         let subscribers = self.0.read().unwrap_or_else(PoisonError::into_inner);
-        subscribers.iter().for_each(|subscriber| tell(&**subscriber));
+        subscribers.iter().for_each(|subscriber| notify(&**subscriber));
     }
 }
 

@@ -11,7 +11,7 @@ openraft::declare_raft_types!(
     /// index identify an entry, as the log files require.
     pub(crate) TypeConfig:
         D = Proposal,
-        R = Reply,
+        R = ApplyResult,
         NodeId = u64,
         Node = (),
         LeaderId = leader_id_std::LeaderId<u64, u64>,
@@ -32,7 +32,7 @@ pub(crate) struct Proposal(pub(crate) Vec<u8>);
 /// The outcome of applying a log entry (`None` for Raft's internal entries) and the index of its
 /// audit leaf.
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct Reply(pub(crate) Option<model::Outcome>, pub(crate) Option<u64>);
+pub(crate) struct ApplyResult(pub(crate) Option<model::Outcome>, pub(crate) Option<u64>);
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new_term_index(term, index)

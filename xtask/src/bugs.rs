@@ -12,11 +12,11 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::build::target_directory;
-use crate::shell::{Failure, Outcome, cargo, program, read, root, run_quietly_seeing};
+use crate::shell::{Failure, Outcome, cargo, program, read, root, run_and_capture};
 use crate::tools;
 
 const SWITCH: &str = "CHAOS_BUG";
-const STORIES: &str = "chaos-tests";
+const E2E_PACKAGE: &str = "chaos-tests";
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -41,22 +41,23 @@ pub(crate) fn find(names: &[String]) -> Outcome {
     let (server, tests) = build(&source, &bugs)?;
     // Runs the bug's test. Returns the location of the panic if the test fails.
     let run = |bug: &Bug, switch: &str| -> Outcome<Option<String>> {
-        let folder = source.join(bug.package.as_deref().unwrap_or(STORIES));
+        let folder = source.join(bug.package.as_deref().unwrap_or(E2E_PACKAGE));
         let mut test = program(&tests[&folder], &["--exact", &bug.test]);
         test.current_dir(folder).envs(&bug.sizes).envs(readers.clone());
         let ran = test.env("STRONGROOM_BIN", &server).env(SWITCH, switch).output()?;
-        let said = String::from_utf8_lossy(&ran.stdout);
-        let place = said.split_once("panicked at ").and_then(|(_, rest)| rest.lines().next());
-        Ok((!ran.status.success()).then(|| place.unwrap_or("?").trim_end_matches(':').to_owned()))
+        let stdout = String::from_utf8_lossy(&ran.stdout);
+        let location = stdout.split_once("panicked at ").and_then(|(_, rest)| rest.lines().next());
+        Ok((!ran.status.success())
+            .then(|| location.unwrap_or("?").trim_end_matches(':').to_owned()))
     };
-    let (mut sound, mut faults) = (BTreeSet::new(), Vec::new());
+    let (mut verified, mut faults) = (BTreeSet::new(), Vec::new());
     for (name, bug) in bugs.iter().filter(|(name, _)| names.is_empty() || names.contains(name)) {
-        if sound.insert((&bug.test, &bug.sizes))
-            && let Some(place) = run(bug, "")?
+        if verified.insert((&bug.test, &bug.sizes))
+            && let Some(location) = run(bug, "")?
         {
-            faults.push(format!("{} fails without a bug, at {place}", bug.test));
-        } else if let Some(place) = run(bug, name)? {
-            println!("FIGURE {name} = found at {place}");
+            faults.push(format!("{} fails without a bug, at {location}", bug.test));
+        } else if let Some(location) = run(bug, name)? {
+            println!("FIGURE {name} = found at {location}");
         } else {
             faults.push(format!("{name} is not found by {}", bug.test));
         }
@@ -70,7 +71,7 @@ fn bugs() -> Outcome<BTreeMap<String, Bug>> {
 }
 
 /// Returns the contents of `file` with its bugs injected.
-fn spoiled(file: &str, bugs: &BTreeMap<String, Bug>) -> Outcome<Vec<u8>> {
+fn with_bugs(file: &str, bugs: &BTreeMap<String, Bug>) -> Outcome<Vec<u8>> {
     let mut bytes = fs::read(root().join(file))?;
     for (name, Bug { find, put, .. }) in bugs.iter().filter(|(_, bug)| bug.file == file) {
         let text = String::from_utf8_lossy(&bytes);
@@ -91,7 +92,7 @@ fn copy(bugs: &BTreeMap<String, Bug>) -> Outcome<PathBuf> {
     let source = tools::cache()?.join("bugs");
     let files = read(&mut program("git", &["ls-files", "-co", "--exclude-standard"]))?;
     for file in files.lines().filter(|file| root().join(file).is_file()) {
-        let (bytes, to) = (spoiled(file, bugs)?, source.join(file));
+        let (bytes, to) = (with_bugs(file, bugs)?, source.join(file));
         if !fs::read(&to).is_ok_and(|there| there == bytes) {
             fs::create_dir_all(to.parent().expect("it is in the copy"))?;
             fs::write(to, bytes)?;
@@ -112,18 +113,19 @@ fn build(
     let (target, mut tests) = (target_directory()?, BTreeMap::new());
     let mut build = cargo(&["build", "--profile", "test", "--locked", "--tests"]);
     build.args(["--package=strongroom", "--bin=strongroom", "--features=strongroom/test-features"]);
-    let packages = bugs.values().map(|bug| bug.package.as_deref().unwrap_or(STORIES));
+    let packages = bugs.values().map(|bug| bug.package.as_deref().unwrap_or(E2E_PACKAGE));
     // A package id in URL form selects a package by its folder.
     build.args(
         packages.map(|folder| format!("--package=path+file://{}", source.join(folder).display())),
     );
     build.arg("--message-format=json-render-diagnostics").current_dir(source);
     build.env("CARGO_TARGET_DIR", &target).env("CARGO_PROFILE_TEST_OVERFLOW_CHECKS", "false");
-    run_quietly_seeing(&mut build, |line| {
-        let made: Value = serde_json::from_str(line).unwrap_or_default();
-        let folder = made["manifest_path"].as_str().and_then(|it| Path::new(it).parent());
-        if let Some((folder, test)) = folder.zip(made["executable"].as_str())
-            && made["target"]["kind"][0] == if folder.ends_with(STORIES) { "test" } else { "lib" }
+    run_and_capture(&mut build, |line| {
+        let artifact: Value = serde_json::from_str(line).unwrap_or_default();
+        let folder = artifact["manifest_path"].as_str().and_then(|it| Path::new(it).parent());
+        if let Some((folder, test)) = folder.zip(artifact["executable"].as_str())
+            && artifact["target"]["kind"][0]
+                == if folder.ends_with(E2E_PACKAGE) { "test" } else { "lib" }
         {
             tests.insert(folder.to_owned(), test.into());
         }
@@ -139,10 +141,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_bug_still_has_its_place() {
+    fn every_bug_can_be_injected() {
         let bugs = bugs().unwrap();
         for (name, bug) in &bugs {
-            assert!(String::from_utf8(spoiled(&bug.file, &bugs).unwrap()).unwrap().contains(name));
+            assert!(
+                String::from_utf8(with_bugs(&bug.file, &bugs).unwrap()).unwrap().contains(name)
+            );
         }
     }
 }

@@ -27,8 +27,8 @@ const PACKAGES: [(&str, &str); 6] = [
 const BASE: &str = "debian:bookworm-slim";
 const RELEASE: &str = "bookworm";
 
-const START_MAX: Duration = Duration::from_mins(1);
-const POLL: Duration = Duration::from_millis(50);
+const START_TIMEOUT: Duration = Duration::from_mins(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A private Docker engine. Dropping it stops the engine and all its containers.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ impl Engine {
         }
         tools::system_packages(&PACKAGES)?;
         let base = base()?;
-        sweep()?;
+        remove_stale_folders()?;
         let name = format!("{PREFIX}{}", std::process::id());
         let folder = std::env::temp_dir().join(&name);
         fs::create_dir_all(&folder)?;
@@ -78,7 +78,7 @@ impl Engine {
         let unshare = command.spawn()?;
         let mut engine = Self { unshare, uplink: None, name, folder };
         engine.connect()?;
-        engine.await_answer()?;
+        engine.wait_until_ready()?;
         let mut import = engine.docker(&["import", "--change", "CMD [\"bash\"]"]);
         run(import.arg(base).arg(BASE))?;
         Ok(engine)
@@ -110,17 +110,17 @@ impl Engine {
         })
     }
 
-    fn await_answer(&mut self) -> Outcome {
-        let mut ask = self.docker(&["info"]);
-        ask.stdout(Stdio::null()).stderr(Stdio::null());
-        self.wait("an answer", || ask.status().is_ok_and(|status| status.success()))
+    fn wait_until_ready(&mut self) -> Outcome {
+        let mut info = self.docker(&["info"]);
+        info.stdout(Stdio::null()).stderr(Stdio::null());
+        self.wait("an answer", || info.status().is_ok_and(|status| status.success()))
     }
 
     fn wait(&mut self, what: &str, mut holds: impl FnMut() -> bool) -> Outcome {
         let began = Instant::now();
         while !holds() {
             let ended = self.unshare.try_wait()?;
-            if ended.is_some() || began.elapsed() > START_MAX {
+            if ended.is_some() || began.elapsed() > START_TIMEOUT {
                 let log = fs::read_to_string(self.folder.join("dockerd.log")).unwrap_or_default();
                 let lines: Vec<_> = log.lines().collect();
                 let end = lines[lines.len().saturating_sub(20)..].join("\n");
@@ -128,7 +128,7 @@ impl Engine {
                     "the Docker engine did not start (waiting for {what}):\n{end}"
                 )));
             }
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
@@ -166,7 +166,7 @@ const PREFIX: &str = "strongroom-engine-";
 const SOCKET: &str = "docker.sock";
 
 /// Removes the engine folders of earlier runs that were killed.
-fn sweep() -> Outcome {
+fn remove_stale_folders() -> Outcome {
     for entry in fs::read_dir(std::env::temp_dir())?.flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         let process = name.strip_prefix(PREFIX).and_then(|process| process.parse::<u32>().ok());

@@ -58,11 +58,11 @@ fn run_one(built: &Path, target: &str, seconds: u32) -> Outcome {
     engine.arg(format!("-max_total_time={seconds}")).arg(format!("-timeout={INPUT_SECONDS_MAX}"));
     engine.arg(format!("-artifact_prefix={}/", home.display()));
     let status = engine.stderr(File::create(&log)?).status()?;
-    let said = fs::read(&log)?;
+    let output = fs::read(&log)?;
     let (inputs, edges) =
-        totals(&String::from_utf8_lossy(&said)).filter(|_| status.success()).ok_or_else(|| {
-            Failure(format!("{target} failed: its log and the input are in {}", home.display()))
-        })?;
+        totals(&String::from_utf8_lossy(&output)).filter(|_| status.success()).ok_or_else(
+            || Failure(format!("{target} failed: its log and the input are in {}", home.display())),
+        )?;
     println!("FIGURE {target}: inputs in {seconds} s, edges reached = {inputs}, {edges}");
     Ok(())
 }

@@ -14,7 +14,7 @@ use toml::Spanned;
 
 use crate::build::{build_bench, build_server, build_unaudited, target_directory};
 use crate::engine::Engine;
-use crate::shell::{Failure, Outcome, cargo, program, read, root, run_seeing};
+use crate::shell::{Failure, Outcome, cargo, program, read, root, run_and_inspect};
 use crate::test::Counts;
 use crate::{openapi, released, tools};
 
@@ -168,7 +168,7 @@ fn run_command(name: &str, measurement: &Measurement) -> Outcome<RunResult> {
         command.env("STRONGROOM_BIN", build_server("release")?);
     }
     let start = Instant::now();
-    run_seeing(&mut command, |line| {
+    run_and_inspect(&mut command, |line| {
         counts.add(line);
         figures.extend(figure(line));
     })?;

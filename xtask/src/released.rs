@@ -11,7 +11,7 @@ use std::time::Instant;
 use serde::Deserialize;
 
 use crate::build::target_directory;
-use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_quietly_seeing};
+use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_and_capture};
 use crate::tools;
 
 /// The commits of the releases.
@@ -24,9 +24,9 @@ pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
     let short = &commit[..7];
     let variable = format!("STRONGROOM_RELEASE_{short}");
     let home = tools::cache()?.join("released");
-    let kept = home.join(format!("strongroom-{short}"));
-    if kept.is_file() {
-        return Ok((variable, kept));
+    let cached = home.join(format!("strongroom-{short}"));
+    if cached.is_file() {
+        return Ok((variable, cached));
     }
     let mut lookup = program("git", &["cat-file", "-e", &format!("{commit}^{{commit}}")]);
     if !lookup.output()?.status.success() {
@@ -49,10 +49,10 @@ pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
     // `--touch` gives the files the current time, because cargo detects changes by timestamp.
     run(program("tar", &["--extract", "--touch", "--file"]).arg(&archive).arg("-C").arg(&source))?;
     fs::remove_file(archive)?;
-    compile(&source, &kept)?;
+    compile(&source, &cached)?;
     fs::remove_dir_all(source)?;
-    println!("built {} in {:.0?}", kept.display(), start.elapsed());
-    Ok((variable, kept))
+    println!("built {} in {:.0?}", cached.display(), start.elapsed());
+    Ok((variable, cached))
 }
 
 /// Builds in the target directory of this checkout, to reuse the compiled dependencies.
@@ -60,8 +60,8 @@ pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
 /// Our own crates have the same names in both versions, and cargo would confuse them. Without overflow
 /// checks the released ones get other file names; for dependencies that setting is fixed.
 /// The released ones are removed afterwards.
-fn compile(source: &Path, kept: &Path) -> Outcome {
-    take_our_profile(&source.join("Cargo.toml"))?;
+fn compile(source: &Path, cached: &Path) -> Outcome {
+    copy_dev_profile(&source.join("Cargo.toml"))?;
     let mut made = Vec::new();
     let arguments = ["build", "--workspace", "--bin", "strongroom", "--locked"];
     let mut command = cargo(&arguments);
@@ -71,21 +71,23 @@ fn compile(source: &Path, kept: &Path) -> Outcome {
     // recompiled.
     command.args(["--features", "tokio/test-util"]);
     command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_OVERFLOW_CHECKS", "false");
-    run_quietly_seeing(&mut command, |line| {
-        made.extend(serde_json::from_str::<Made>(line).ok().filter(|it| it.is_of(source)));
+    run_and_capture(&mut command, |line| {
+        made.extend(
+            serde_json::from_str::<Artifact>(line).ok().filter(|it| it.is_built_from(source)),
+        );
     })?;
     let built = made.iter().find_map(|made| made.executable.as_deref());
     let built = built.ok_or_else(|| Failure("cargo names no program that it built".into()))?;
-    let fresh = kept.with_extension("fresh");
+    let fresh = cached.with_extension("fresh");
     fs::copy(built, &fresh)?;
     let version = read(program(&fresh, &["--version"]).env_clear())?;
     println!("{version}");
-    fs::rename(fresh, kept)?;
+    fs::rename(fresh, cached)?;
 
     // Remove the second hard link to the binary, which cargo keeps in `deps`.
     let program = fs::metadata(built)?.ino();
-    let beside = built.parent().expect("it is in a folder").join("deps");
-    for entry in fs::read_dir(beside)? {
+    let deps = built.parent().expect("it is in a folder").join("deps");
+    for entry in fs::read_dir(deps)? {
         let entry = entry?;
         if entry.metadata().is_ok_and(|file| file.ino() == program) {
             fs::remove_file(entry.path())?;
@@ -99,7 +101,7 @@ fn compile(source: &Path, kept: &Path) -> Outcome {
 
 /// Copies our dev profile into the release's manifest: cargo reuses compiled dependencies only
 /// under the same profile.
-fn take_our_profile(manifest: &Path) -> Outcome {
+fn copy_dev_profile(manifest: &Path) -> Outcome {
     let table = |path: &Path| {
         let parsed = toml::from_str::<toml::Table>(&fs::read_to_string(path)?);
         parsed.map_err(|error| Failure(format!("{}: {error}", path.display())))
@@ -111,14 +113,14 @@ fn take_our_profile(manifest: &Path) -> Outcome {
 
 /// A build artifact, as cargo reports it.
 #[derive(Deserialize)]
-struct Made {
+struct Artifact {
     manifest_path: PathBuf,
     filenames: Vec<PathBuf>,
     executable: Option<PathBuf>,
 }
 
-impl Made {
-    fn is_of(&self, source: &Path) -> bool {
+impl Artifact {
+    fn is_built_from(&self, source: &Path) -> bool {
         self.manifest_path.starts_with(source)
     }
 }

@@ -57,15 +57,15 @@ pub(crate) fn run(command: &mut Command) -> Outcome {
 }
 
 /// Runs a command, printing each line of its standard output and also passing it to the callback.
-pub(crate) fn run_seeing(command: &mut Command, mut see: impl FnMut(&str)) -> Outcome {
-    run_quietly_seeing(command, |line| {
+pub(crate) fn run_and_inspect(command: &mut Command, mut on_line: impl FnMut(&str)) -> Outcome {
+    run_and_capture(command, |line| {
         println!("{line}");
-        see(line);
+        on_line(line);
     })
 }
 
 /// Runs a command and passes each line of its standard output to the callback without printing it.
-pub(crate) fn run_quietly_seeing(command: &mut Command, mut see: impl FnMut(&str)) -> Outcome {
+pub(crate) fn run_and_capture(command: &mut Command, mut on_line: impl FnMut(&str)) -> Outcome {
     announce(command);
     let mut child = command
         .stdout(Stdio::piped())
@@ -74,7 +74,7 @@ pub(crate) fn run_quietly_seeing(command: &mut Command, mut see: impl FnMut(&str
     let output = child.stdout.take().expect("standard output is piped");
     for text in BufReader::new(output).split(b'\n') {
         let text = text?;
-        see(&String::from_utf8_lossy(&text));
+        on_line(&String::from_utf8_lossy(&text));
     }
     let status = child.wait()?;
     if status.success() {

@@ -14,7 +14,7 @@ pub(crate) use self::report::Counts;
 use self::requirements::{REQUIREMENTS, Requirement, Tier, Variables};
 use crate::build::{build_server, target_directory};
 use crate::engine::Engine;
-use crate::shell::{Failure, Outcome, cargo, is_root, program, read, run_seeing};
+use crate::shell::{Failure, Outcome, cargo, is_root, program, read, run_and_inspect};
 use crate::tools;
 
 /// Shortens the server's long waits: `model/types/src/long_wait.rs`.
@@ -63,7 +63,7 @@ pub(crate) fn test(options: &Options) -> Outcome {
     let mut counts = report::count(&plan.tests, &results);
     if options.filters.is_empty() {
         // nextest does not run examples in doc comments.
-        let doctests = run_seeing(&mut cargo(&["test", "--workspace", "--doc"]), |line| {
+        let doctests = run_and_inspect(&mut cargo(&["test", "--workspace", "--doc"]), |line| {
             counts.add(line);
         });
         outcome = outcome.and(doctests);

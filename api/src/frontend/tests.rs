@@ -39,7 +39,7 @@ fn a_target_names_no_server() {
 }
 
 fn served_by(node: NodeId) -> HandlerResult {
-    Ok(Reply::json(&serde_json::json!({ "by": node.0 }))?.at(7))
+    Ok(Reply::json(&serde_json::json!({ "by": node.0 }))?.with_revision(7))
 }
 
 async fn change(dispatcher: Dispatcher<MockNode>, call: RestRequest) -> HandlerResult {
@@ -170,7 +170,7 @@ async fn any_node_serves_any_call() {
 }
 
 #[tokio::test]
-async fn a_member_with_an_older_program_asks_and_is_asked() {
+async fn legacy_nodes_send_and_receive_forwarded_requests() {
     let nodes = nodes(2);
     nodes.cluster.inject_fault(2, Fault::Legacy);
     let response = nodes.call(1, CHANGE).await;
@@ -235,7 +235,7 @@ async fn a_caller_may_ask_to_be_sent_to_the_leader() {
 
 /// The listener needs this marker to give authenticated connections a longer idle timeout.
 #[tokio::test]
-async fn a_connection_is_told_whose_caller_is_known() {
+async fn responses_mark_authenticated_connections() {
     let nodes = nodes(2);
     for (call, token, etag, is_known) in [
         (CHANGE, TOKEN, "\"1\"", true),
@@ -260,7 +260,7 @@ async fn a_connection_is_told_whose_caller_is_known() {
 }
 
 #[tokio::test]
-async fn what_can_not_be_served_is_refused_at_the_door() {
+async fn unroutable_and_anonymous_requests_are_rejected() {
     let nodes = nodes(2);
     let response = nodes.call(1, "GET /v1/nowhere").await;
     assert!(response.is(404, "not_found") && response.body["request_id"] == "r-1", "{response:?}");
@@ -283,7 +283,7 @@ async fn what_can_not_be_served_is_refused_at_the_door() {
 }
 
 #[tokio::test]
-async fn strangers_have_a_node_hold_no_more_than_their_share() {
+async fn unauthenticated_bodies_share_a_memory_budget() {
     let nodes = nodes(2);
     let unauthenticated = || {
         let mut request = request("POST /v1/echo").map(|_| Body::new(StalledBody));

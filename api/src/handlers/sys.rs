@@ -2,7 +2,7 @@
 //! failures.
 
 use axum::http::StatusCode;
-use gateway::{Dispatcher, Health, Phase, Role, Services, Storage, StorageState};
+use gateway::{DiskStatus, Dispatcher, NodeHealth, Phase, Role, Services, StorageState};
 use wire::{HsmKind, HsmSlot, HsmState};
 
 use crate::parse::request::RestRequest;
@@ -38,7 +38,7 @@ fn unavailable_unless(holds: bool, reply: Reply) -> Reply {
     Reply { retry_after: Some(1), ..reply.status(StatusCode::SERVICE_UNAVAILABLE) }
 }
 
-fn to_response(health: Health) -> wire::Health {
+fn to_response(health: NodeHealth) -> wire::Health {
     wire::Health {
         node_id: Some(health.node_id.0),
         phase: phase(health.phase),
@@ -51,7 +51,7 @@ fn to_response(health: Health) -> wire::Health {
     }
 }
 
-pub(crate) fn storage(Storage { state, free_bytes }: Storage) -> wire::Storage {
+pub(crate) fn storage(DiskStatus { state, free_bytes }: DiskStatus) -> wire::Storage {
     wire::Storage { state: storage_state(state), free_bytes }
 }
 

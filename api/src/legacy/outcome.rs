@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn outcomes_round_trip() {
-        let reply = Reply { index: Some(4), replayed: true, ..Reply::dry_run() }.at(2);
+        let reply = Reply { index: Some(4), replayed: true, ..Reply::dry_run() }.with_revision(2);
         let LegacyOutcome::Answered(decoded) = decode(&encode(&LegacyOutcome::Answered(reply)))
         else {
             panic!("an answer")

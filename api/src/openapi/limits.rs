@@ -6,9 +6,9 @@
 use model::KekPolicy;
 use model_types::limits::{
     AAD_MAX, BACKUP_RECIPIENTS_MAX, CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX, GROUPS_MAX,
-    ISSUER_KEYS_MAX, JOIN_TOKEN_USES_MAX, JWT_MAX, KEEP_MAX, KEY_MATERIAL_MAX, LABEL_MAX,
-    LABELS_MAX, NAMESPACE_POLICIES_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, POLICY_DESCRIPTION_MAX,
-    POLICY_TEXT_MAX, RANDOM_MAX, REASON_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX, SOURCES_MAX,
+    ISSUER_KEYS_MAX, JOIN_TOKEN_USES_MAX, JWT_MAX, KEY_MATERIAL_MAX, LABEL_MAX, LABELS_MAX,
+    NAMESPACE_POLICIES_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, POLICY_DESCRIPTION_MAX, POLICY_TEXT_MAX,
+    RANDOM_MAX, REASON_MAX, ROTATE_BYTES_MIN, ROTATED_FILES_MAX, SINK_TEXT_MAX, SOURCES_MAX,
     SUBJECT_MAX, SUBJECT_NAME_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX, WITNESSES_MAX,
 };
 use model_types::{Algorithm, KeyName, Name, NodeName, Right, Scheme, host};
@@ -108,7 +108,7 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
         | ("WitnessConfig", "url") => json!({"minLength": 1, "maxLength": SINK_TEXT_MAX}),
         ("SinkTransport", "header") => json!({"pattern": "^[A-Za-z0-9_-]{1,64}$"}),
         ("SinkOptionsPatch", "rotate_bytes") => json!({"minimum": ROTATE_BYTES_MIN}),
-        ("SinkOptionsPatch", "keep") => json!({"minimum": 1, "maximum": KEEP_MAX}),
+        ("SinkOptionsPatch", "keep") => json!({"minimum": 1, "maximum": ROTATED_FILES_MAX}),
         ("UpdateWitnesses", "witnesses") => json!({"maxItems": WITNESSES_MAX}),
         ("WitnessConfig", "name") => json!({"pattern": "^[!-*,-~]{1,255}$"}),
         ("CreateToken", "name") => line(1, TOKEN_NAME_MAX),
@@ -130,11 +130,11 @@ pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
         }
         ("RandomRequest", "bytes") => json!({"minimum": 1, "maximum": RANDOM_MAX}),
         ("SettingsPatch", "kek_wraps_max") => {
-            json!({"minimum": KekPolicy::WRAPS_MAX_LEAST, "maximum": KekPolicy::WRAPS_MAX})
+            json!({"minimum": KekPolicy::WRAPS_MAX_LOWER_BOUND, "maximum": KekPolicy::WRAPS_MAX})
         }
         ("SettingsPatch", "certificate_names") => {
             let name = json!({"type": "string", "pattern": "^[A-Za-z0-9._:-]+$", "maxLength": host::NAME_MAX});
-            json!({"maxItems": host::LISTED_MAX, "items": name})
+            json!({"maxItems": host::CERTIFICATE_NAMES_MAX, "items": name})
         }
         ("SettingsPatch", "rewrap_rate") => json!({"maximum": u32::MAX}),
         _ => return for_access_field(schema, field),

@@ -68,7 +68,7 @@ pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> V
 /// The operation's description: the permission that it needs, and its body size limit.
 fn description(route: &Route) -> String {
     let roles: Vec<String> = roles(route).map(|role| format!("`{role}`")).collect();
-    let is_of_cluster = route.action.right().is_some_and(Right::is_of_cluster)
+    let is_of_cluster = route.action.right().is_some_and(Right::is_cluster_scoped)
         || route.path.starts_with("/v1/cluster/");
     let scope = if is_of_cluster { " at cluster scope" } else { "" };
     let permission = match (route.action.right(), &roles[..]) {
@@ -158,14 +158,14 @@ fn in_path(path: &str, name: &str) -> Value {
 }
 
 fn in_query(path: &str, parameter: &Parameter) -> Value {
-    let schema = match parameter.words {
+    let schema = match parameter.values {
         ["true", "false"] => json!({"type": "boolean"}),
         [] if parameter.name == "algorithm" => schema_ref("Algorithm"),
         [] => limits::for_parameter(path, parameter.name),
         words => json!({"type": "string", "enum": words}),
     };
     json!({
-        "name": parameter.name, "in": "query", "description": parameter.describe, "schema": schema,
+        "name": parameter.name, "in": "query", "description": parameter.description, "schema": schema,
     })
 }
 

@@ -183,7 +183,7 @@ fn visit(value: &Value, path: &str, see: &mut impl FnMut(&str, &Map<String, Valu
 }
 
 #[test]
-fn enumerations_are_the_words_of_the_api() {
+fn enums_list_the_api_values() {
     let document = parsed();
     let words = |name: &str| {
         let words = document["components"]["schemas"][name]["enum"].as_array().unwrap();
@@ -230,7 +230,7 @@ fn every_body_has_a_name_and_an_example() {
 }
 
 #[test]
-fn requests_say_their_limits() {
+fn request_fields_declare_their_limits() {
     let document = parsed();
     let mut texts = 0;
     for (name, schema) in document["components"]["schemas"].as_object().unwrap() {
@@ -260,7 +260,7 @@ fn requests_say_their_limits() {
 /// Descriptions come from doc comments, but API users read them, so they must contain no Rust
 /// syntax.
 #[test]
-fn no_description_speaks_of_the_code() {
+fn descriptions_contain_no_rust_syntax() {
     let mut texts = 0;
     visit(&parsed(), "", &mut |path, fields| {
         let Some(Value::String(text)) = fields.get("description") else { return };
@@ -327,7 +327,7 @@ fn the_members_of_every_object_are_sorted() {
 }
 
 #[test]
-fn the_examples_of_access_are_read_as_what_they_stand_for() {
+fn access_examples_deserialize() {
     fn read<T: serde::de::DeserializeOwned>(content: &Value) {
         let example = &content.as_object().unwrap().values().next().unwrap()["example"];
         T::deserialize(example).unwrap_or_else(|error| panic!("{example}: {error}"));

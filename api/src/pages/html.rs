@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_stay_texts() {
+    fn text_is_escaped() {
         assert_eq!(text(r#"<a href="x">&'"#), "&lt;a href=&quot;x&quot;&gt;&amp;&#39;");
         assert_eq!(line("`a<b` is **not** c"), "<code>a&lt;b</code> is <b>not</b> c");
         let blocks = paragraphs("One\nline\n\n- `a`: b\n- c\n");

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn one_failure_is_the_requests_and_one_of_many_stands_in_its_place() {
+    fn a_single_item_fails_the_request_but_a_batch_item_does_not() {
         let call = crate::frontend::tests::call();
         let one =
             ResponseForm::One.response(vec![Err::<u8, _>(Error::Cryptographic)], |it| it, &call);

@@ -9,7 +9,7 @@ use model_types::Revision;
 use pipeline::Precondition;
 use wire::Code;
 
-use crate::parse::unique_header::only;
+use crate::parse::unique_header::unique_header;
 use crate::problem::{ApiError, Problem};
 use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
@@ -22,7 +22,7 @@ const ABSENT: Revision = Revision(0);
 pub(crate) fn for_change(headers: &HeaderMap, route: &Route) -> Result<Precondition, ApiError> {
     let revisions =
         |tags: Vec<EntityTag>| tags.into_iter().filter_map(|tag| tag.revision).map(Revision);
-    let any_of = match EntityTags::of(headers, &IF_MATCH)? {
+    let any_of = match EntityTags::parse(headers, &IF_MATCH)? {
         None | Some(EntityTags::Any) => None,
         Some(EntityTags::List(mut tags)) => {
             tags.retain(|tag| !tag.is_weak);
@@ -33,7 +33,7 @@ pub(crate) fn for_change(headers: &HeaderMap, route: &Route) -> Result<Precondit
     if !(route.changes() && route.has_revision()) {
         return Ok(condition);
     }
-    let mut condition = match EntityTags::of(headers, &IF_NONE_MATCH)? {
+    let mut condition = match EntityTags::parse(headers, &IF_NONE_MATCH)? {
         None => condition,
         // `If-None-Match: *` fails for any existing resource. A missing one is created by `PUT`,
         // and is a 404 for other methods.
@@ -57,17 +57,17 @@ pub(crate) struct Conditions {
 }
 
 impl Conditions {
-    pub(crate) fn of(method: &Method, headers: &HeaderMap) -> Result<Self, ApiError> {
+    pub(crate) fn parse(method: &Method, headers: &HeaderMap) -> Result<Self, ApiError> {
         if !matches!(*method, Method::GET | Method::HEAD) {
             return Ok(Self::default());
         }
-        let matches = EntityTags::of(headers, &IF_MATCH)?;
-        Ok(Self { matches, none_matches: EntityTags::of(headers, &IF_NONE_MATCH)? })
+        let matches = EntityTags::parse(headers, &IF_MATCH)?;
+        Ok(Self { matches, none_matches: EntityTags::parse(headers, &IF_NONE_MATCH)? })
     }
 
     /// Turns a 200 response into 304 or 412 if the conditions require it. Other responses are
     /// unchanged.
-    pub(crate) fn settle(self, reply: Reply) -> HandlerResult {
+    pub(crate) fn apply(self, reply: Reply) -> HandlerResult {
         if reply.status != StatusCode::OK {
             return Ok(reply);
         }
@@ -100,9 +100,9 @@ struct EntityTag {
 impl EntityTags {
     /// Parses a conditional header. Repeated headers form one list, but differing `If-Match`
     /// headers are rejected as ambiguous.
-    fn of(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Self>, ApiError> {
+    fn parse(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Self>, ApiError> {
         if *name == IF_MATCH {
-            only(headers, name)?;
+            unique_header(headers, name)?;
         }
         let mut values = headers.get_all(name).iter().peekable();
         if values.peek().is_none() {
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_names_the_revision_that_it_is_meant_for() {
+    fn if_match_becomes_a_precondition() {
         let change = patch("/v1/keys/{name}", Action::UpdateKey, "X");
         let expected = |values: &[&'static str]| for_change(&headers(&IF_MATCH, values), &change);
         for (values, revisions) in [
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_is_for_what_is_not_there_changes_nothing() {
+    fn if_none_match_applies_only_to_changes_with_a_revision() {
         let (change, create, encrypt) = (
             patch("/v1/keys/{name}", Action::UpdateKey, "X"),
             post("/v1/keys", Action::CreateKey, "X"),
@@ -248,15 +248,15 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_who_has_the_answer_is_told_so() {
+    fn conditional_reads_return_304_or_412() {
         let route = get("/v1/keys/{name}", Action::ShowKey, "X");
         let read = |name, value, reply: Reply| {
-            let conditions = Conditions::of(&route.method, &headers(&name, &[value])).unwrap();
+            let conditions = Conditions::parse(&route.method, &headers(&name, &[value])).unwrap();
             conditions
-                .settle(reply)
+                .apply(reply)
                 .map_or_else(|error| status_and_detail(error).0, |it| it.status.as_u16())
         };
-        let key = || Reply::document(b"{}"[..].into()).at(17);
+        let key = || Reply::document(b"{}"[..].into()).with_revision(17);
         for (name, value, status) in [
             (IF_NONE_MATCH, "\"17\"", 304),
             (IF_NONE_MATCH, "W/\"17\"", 304),

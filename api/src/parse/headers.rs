@@ -8,7 +8,7 @@ use pipeline::Precondition;
 use wire::Code;
 
 use crate::parse::conditional;
-use crate::parse::unique_header::only;
+use crate::parse::unique_header::unique_header;
 use crate::problem::{ApiError, Problem};
 use crate::routes::route::Route;
 
@@ -25,7 +25,7 @@ pub(crate) struct ChangeHeaders {
 impl ChangeHeaders {
     pub(crate) fn parse(headers: &HeaderMap, route: &Route) -> Result<Self, ApiError> {
         let name = HeaderName::from_static(wire::header::IDEMPOTENCY_KEY);
-        let idempotency_key = only(headers, &name)?.map(idempotency_key);
+        let idempotency_key = unique_header(headers, &name)?.map(idempotency_key);
         let precondition = conditional::for_change(headers, route)?;
         Ok(Self { precondition, idempotency_key: idempotency_key.transpose()? })
     }
@@ -44,7 +44,7 @@ pub(crate) fn credential(
     };
     if token.is_empty() {
         let detail = "`Authorization` must be `Bearer <token>`";
-        return Err(Problem::because(Code::Unauthenticated, detail).into());
+        return Err(Problem::with_detail(Code::Unauthenticated, detail).into());
     }
     Ok(Credential::new(Some(token), certificates))
 }
@@ -82,12 +82,14 @@ pub(crate) fn check_content(
     let is_patch = method == Method::PATCH && essence.eq_ignore_ascii_case(MERGE_PATCH.as_bytes());
     if !essence.eq_ignore_ascii_case(b"application/json") && !is_patch {
         let detail = "a request with a body must have `Content-Type: application/json`";
-        return Err(Problem::because(Code::UnsupportedMediaType, detail).into());
+        return Err(Problem::with_detail(Code::UnsupportedMediaType, detail).into());
     }
     // JSON must be UTF-8 (RFC 8259). A body that is valid UTF-8 is accepted with any declared
     // charset.
     if parts.any(is_other_charset) && std::str::from_utf8(body).is_err() {
-        return Err(Problem::because(Code::UnsupportedMediaType, "JSON must be in UTF-8").into());
+        return Err(
+            Problem::with_detail(Code::UnsupportedMediaType, "JSON must be in UTF-8").into()
+        );
     }
     Ok(())
 }
@@ -141,7 +143,7 @@ mod tests {
         let of = |values: &[&'static str]| {
             let headers: HeaderMap =
                 values.iter().map(|value| (AUTHORIZATION, header(value))).collect();
-            match only(&headers, &AUTHORIZATION) {
+            match unique_header(&headers, &AUTHORIZATION) {
                 Ok(value) => Ok(value.cloned()),
                 Err(error) => Err(status_and_detail(error)),
             }
@@ -183,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn no_coding_is_read() {
+    fn compressed_bodies_are_rejected() {
         let check = |coding| {
             let headers =
                 [(CONTENT_ENCODING, header(coding)), (CONTENT_TYPE, header("application/json"))];

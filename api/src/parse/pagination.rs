@@ -10,11 +10,11 @@ use crate::problem::ApiError;
 use crate::routes::route::Parameter;
 
 pub(crate) const SIZE: Parameter =
-    Parameter { name: "page_size", words: &[], describe: "1 to 1000; the default is 100" };
+    Parameter { name: "page_size", values: &[], description: "1 to 1000; the default is 100" };
 pub(crate) const TOKEN: Parameter = Parameter {
     name: "page_token",
-    words: &[],
-    describe: "The `next_page_token` of the previous page",
+    values: &[],
+    description: "The `next_page_token` of the previous page",
 };
 
 pub(crate) fn page(call: &RestRequest) -> Result<Page, ApiError> {

@@ -10,7 +10,7 @@ use axum::http::Uri;
 use bytes::Bytes;
 use gateway::{AdmittedRequest, RequestOptions};
 use model_types::{Action, KeyName, KitId, Name, Namespace, NodeId, TokenId, Version};
-use pipeline::{IdempotencyKey, Place, Precondition};
+use pipeline::{IdempotencyKey, Precondition, RequestTarget};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use wire::Code;
@@ -72,17 +72,17 @@ impl RestRequest {
     }
 
     /// Parses a path parameter as the name of an issuer, a machine or a policy.
-    pub(crate) fn name_of(&self, segment: &str) -> Result<Name, ApiError> {
+    pub(crate) fn path_name(&self, segment: &str) -> Result<Name, ApiError> {
         Name::new(self.segment(segment))
             .map_err(|why| ApiError::invalid(format!("`{segment}` in the path {why}")))
     }
 
     /// The scope (cluster, namespace or key) of the bindings or policies that the path refers to.
-    pub(crate) fn place(&self) -> Result<Place, ApiError> {
+    pub(crate) fn scope(&self) -> Result<RequestTarget, ApiError> {
         match find(&self.path, "name") {
-            Some(name) => key_name(name).map(Place::Key),
-            None if self.is_cluster_path => Ok(Place::Cluster),
-            None => Ok(Place::Namespace),
+            Some(name) => key_name(name).map(RequestTarget::Key),
+            None if self.is_cluster_path => Ok(RequestTarget::Cluster),
+            None => Ok(RequestTarget::Namespace),
         }
     }
 
@@ -194,7 +194,7 @@ fn parse_query(route: &Route, query: Option<&str>) -> Result<Pairs, ApiError> {
         if pairs[..at].iter().any(|(earlier, _)| earlier == name) {
             return Err(ApiError::malformed(format!("query parameter `{name}` appears twice")));
         }
-        let words = parameter.words;
+        let words = parameter.values;
         if !words.is_empty() && !words.contains(&value.as_str()) {
             let words = words.join(", ");
             return Err(ApiError::malformed(format!("`{name}`: expected one of {words}")));
@@ -237,7 +237,8 @@ mod tests {
 
     #[test]
     fn query_parameters_are_known_or_refused_by_name() {
-        const WORD: Parameter = Parameter { name: "word", words: &["a", "b"], describe: "a or b" };
+        const WORD: Parameter =
+            Parameter { name: "word", values: &["a", "b"], description: "a or b" };
         let route = route::get("/v1/x", Action::ListKeys, "X").query(&[WORD]);
         let parse = |query| parse_query(&route, Some(query));
         assert_eq!(parse("word=a&consistency=stale").unwrap().len(), 2);
@@ -267,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fingerprint_knows_the_place_and_the_request() {
+    fn the_fingerprint_covers_path_and_body() {
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
         let route = route::post("/v1/keys/{name}/x", Action::RotateKey, "X");
         let name = vec![pair("name", "a")];
@@ -282,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_names_any_namespace_but_that_of_the_cluster() {
+    fn reserved_and_invalid_namespaces_are_not_found() {
         let pair = |value: &str| vec![("ns".to_owned(), value.to_owned())];
         assert_eq!(namespace(&vec![]).unwrap(), Namespace::default());
         assert_eq!(namespace(&pair("default")).unwrap(), Namespace::default());

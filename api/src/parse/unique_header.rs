@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use crate::problem::ApiError;
 
 /// Returns the value of a header, and rejects the request as ambiguous if it has differing values.
-pub(crate) fn only<'a>(
+pub(crate) fn unique_header<'a>(
     headers: &'a HeaderMap,
     name: &HeaderName,
 ) -> Result<Option<&'a HeaderValue>, ApiError> {

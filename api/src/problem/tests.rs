@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn every_error_has_its_line() {
+fn every_error_maps_to_a_status_and_code() {
     let text = || "x".to_owned();
     let table = [
         (Error::Unauthenticated, 401, Code::Unauthenticated),
@@ -43,7 +43,7 @@ fn every_error_has_its_line() {
 }
 
 #[test]
-fn older_members_are_told_who_leads() {
+fn routing_errors_stay_typed_for_legacy_forwarding() {
     let leader = Some(NodeId(2));
     assert!(matches!(
         ApiError::from(Error::NotLeader { leader }),
@@ -54,7 +54,7 @@ fn older_members_are_told_who_leads() {
 }
 
 #[test]
-fn whoever_may_not_is_told_who_may() {
+fn a_denial_names_the_required_role() {
     let or = "or a policy that permits it, and no policy that forbids it";
     let policy = "it needs a policy that permits it, and none that forbids it";
     for (action, expected) in [
@@ -67,9 +67,12 @@ fn whoever_may_not_is_told_who_may() {
         ),
         (Action::ExportKey, format!("`export_key` is in no role: {policy}")),
     ] {
-        assert_eq!(status_and_detail(ApiError::from(Error::Forbidden).of(action)), (403, expected));
+        assert_eq!(
+            status_and_detail(ApiError::from(Error::Forbidden).for_action(action)),
+            (403, expected)
+        );
     }
-    let other = ApiError::from(Error::NotFound("the key a".into())).of(Action::ShowKey);
+    let other = ApiError::from(Error::NotFound("the key a".into())).for_action(Action::ShowKey);
     assert_eq!(status_and_detail(other), (404, "the key a does not exist".to_owned()));
     let few = ApiError::from(Error::TooFewSigners { expected: 2, found: 1 });
     assert_eq!(
@@ -79,7 +82,7 @@ fn whoever_may_not_is_told_who_may() {
 }
 
 #[test]
-fn already_done_says_what_was_made() {
+fn already_done_includes_the_created_id() {
     let ApiError::Problem(problem) = ApiError::from(Error::AlreadyDone { id: "7f".into() }) else {
         panic!("a problem")
     };
@@ -88,16 +91,16 @@ fn already_done_says_what_was_made() {
 }
 
 #[test]
-fn a_refusal_that_says_why_keeps_its_words() {
+fn a_denial_with_a_reason_keeps_its_message() {
     let above = ApiError::from(Error::AboveCeiling("you do not hold `user`".into()));
     assert_eq!(
-        status_and_detail(above.of(Action::CreateToken)),
+        status_and_detail(above.for_action(Action::CreateToken)),
         (403, "you do not hold `user`".to_owned())
     );
 }
 
 #[test]
-fn an_invalid_policy_is_told_with_every_fault_and_its_place() {
+fn an_invalid_policy_lists_every_error_with_its_offset() {
     let faults = vec![(7, "first".to_owned()), (30, "second".to_owned())];
     let reply = ApiError::from(Error::InvalidPolicy(faults)).reply("r");
     let body: wire::Problem = serde_json::from_slice(&reply.body).unwrap();
@@ -109,7 +112,7 @@ fn an_invalid_policy_is_told_with_every_fault_and_its_place() {
 /// `WWW-Authenticate` lets clients tell a bad credential, which is final, from a rate limit, which
 /// they retry.
 #[test]
-fn of_all_429_only_that_for_a_refused_credential_challenges() {
+fn only_the_failed_login_429_has_www_authenticate() {
     let challenges = |error: ApiError| {
         let response = error.reply("r").into_response(HeaderValue::from_static("r"), NodeId(1));
         assert_eq!(response.status(), 429);

@@ -7,8 +7,8 @@ use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use gateway::Secret;
-use pipeline::{Changed, Seen};
+use gateway::SecretOutput;
+use pipeline::{ChangeResponse, ReadResponse};
 use serde::Serialize;
 use zeroize::Zeroizing;
 
@@ -59,7 +59,11 @@ impl Reply {
 
     /// Renders `rest` plus a text secret: in the field `name` if it is plaintext, otherwise in
     /// `sealed`.
-    pub(crate) fn with_text(rest: &impl Serialize, name: &str, secret: Secret) -> HandlerResult {
+    pub(crate) fn with_text(
+        rest: &impl Serialize,
+        name: &str,
+        secret: SecretOutput,
+    ) -> HandlerResult {
         #[derive(Serialize)]
         struct WithSecret<'a, T> {
             #[serde(flatten)]
@@ -72,27 +76,27 @@ impl Reply {
             Self::secret(&both, length(&both)?)
         };
         match secret {
-            Secret::Sealed(sealed) => write("sealed", &STANDARD.encode(sealed)),
-            Secret::Plain(plain) => {
+            SecretOutput::Sealed(sealed) => write("sealed", &STANDARD.encode(sealed)),
+            SecretOutput::Plain(plain) => {
                 plain.expose(|bytes| write(name, &String::from_utf8_lossy(bytes)))
             }
         }
     }
 
     /// Renders the result of a read, with the Raft log index at which it was read.
-    pub(crate) fn seen<T>(
-        Seen { value, index }: Seen<T>,
+    pub(crate) fn from_read<T>(
+        ReadResponse { value, index }: ReadResponse<T>,
         render: impl FnOnce(T) -> Result<Self, ApiError>,
     ) -> HandlerResult {
         Ok(Self { index: Some(index), ..render(value)? })
     }
 
     /// Renders the result of a change, with its revision, Raft log index and replay flag.
-    pub(crate) fn changed<T>(
-        changed: Changed<T>,
+    pub(crate) fn from_change<T>(
+        changed: ChangeResponse<T>,
         render: impl FnOnce(T) -> Result<Self, ApiError>,
     ) -> HandlerResult {
-        let Changed { value, revision, replayed, index } = changed;
+        let ChangeResponse { value, revision, replayed, index } = changed;
         let reply = render(value)?;
         let revision = revision.map(|revision| revision.0).or(reply.revision);
         Ok(Self { revision, replayed, index: Some(index), ..reply })

@@ -11,7 +11,7 @@ type Jwk = BTreeMap<String, String>;
 /// The JWK of a version. A key that signs always has an `alg`, because libraries otherwise guess one.
 pub(crate) fn render(public: &PublicVersion) -> Jwk {
     let PublicVersion { key, version, algorithm, purpose, raw, .. } = public;
-    let signs = KeyUse::Sign.fits(*algorithm, *purpose);
+    let signs = KeyUse::Sign.is_supported_by(*algorithm, *purpose);
     let mut jwk = PublicKey::new(*algorithm, raw.clone()).jwk();
     jwk.insert("kid".into(), format!("{key}:{version}"));
     if *purpose != Purpose::SignAndEncrypt {

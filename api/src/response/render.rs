@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use gateway::{SeenKey, SeenVersion};
+use gateway::{KeyDetails, VersionDetails};
 use model::{Compromise, Edit, EpochState, KeyState, Limits, Phase, Transition, Usage};
 use model_types::{Label, State};
 use wire::Patch;
 
 pub(crate) fn key(
-    SeenKey { key, usage: used, transitions, material_expires_at, remains: kept }: SeenKey,
+    KeyDetails { key, usage: used, transitions, material_expires_at, remains: kept }: KeyDetails,
 ) -> wire::Key {
     let (life, length) = (&key.life, |span: model_types::Span| wire::Span(span.0));
     let transition = |it: Transition| wire::Transition {
@@ -22,7 +22,7 @@ pub(crate) fn key(
         id: key.id.to_string(),
         algorithm: key.algorithm.into(),
         purpose: key.purpose.into(),
-        state: key_state(key.state.word()),
+        state: key_state(key.state.kind()),
         primary_version: key.primary.0,
         created_at: time(key.created_at),
         updated_at: time(key.updated_at),
@@ -49,7 +49,7 @@ pub(crate) fn key(
         material_expires_at: material_expires_at.map(time),
         compromised: compromise(&life.phase),
         limits: limits(life.limits),
-        limits_left: limits(used.left_of(life.limits)),
+        limits_left: limits(used.remaining(life.limits)),
         destruction_unused_for: life.destruction_unused_for.map(length),
         usage: usage(used),
         transitions: transitions.into_iter().map(transition).collect(),
@@ -61,7 +61,7 @@ pub(crate) fn key(
     }
 }
 
-pub(crate) fn remains(remains: &model::Remains) -> wire::Remains {
+pub(crate) fn remains(remains: &model::ResidualCopies) -> wire::Remains {
     let ids = |nodes: &[model_types::NodeId]| nodes.iter().map(|node| node.0).collect();
     wire::Remains {
         kept_by: ids(&remains.kept_by),
@@ -71,7 +71,7 @@ pub(crate) fn remains(remains: &model::Remains) -> wire::Remains {
 }
 
 pub(crate) fn version(
-    SeenVersion { version, usage: used, exposed_at }: &SeenVersion,
+    VersionDetails { version, usage: used, exposed_at }: &VersionDetails,
 ) -> wire::Version {
     wire::Version {
         version: version.version.0,
@@ -94,7 +94,7 @@ fn key_state(state: State) -> wire::KeyState {
 }
 
 pub(crate) fn version_state(state: KeyState) -> wire::VersionState {
-    state.word().as_str().parse().unwrap_or(wire::VersionState::Unknown)
+    state.kind().as_str().parse().unwrap_or(wire::VersionState::Unknown)
 }
 
 fn usage(Usage { all, last, .. }: Usage) -> wire::Usage {
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_wire_has_a_word_for_every_state() {
+    fn every_key_state_has_an_api_value() {
         for state in State::ALL {
             assert_eq!(key_state(*state).as_str(), state.as_str());
             assert!(state.as_str().parse::<wire::VersionState>().is_ok(), "{state}");

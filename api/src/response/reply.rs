@@ -81,7 +81,7 @@ impl Reply {
         }
     }
 
-    pub(crate) fn done() -> Self {
+    pub(crate) fn no_content() -> Self {
         Self::new(StatusCode::NO_CONTENT, Bytes::new())
     }
 
@@ -95,7 +95,7 @@ impl Reply {
     }
 
     /// Sets the revision that is sent as the `ETag`.
-    pub(crate) fn at(self, revision: u64) -> Self {
+    pub(crate) fn with_revision(self, revision: u64) -> Self {
         Self { revision: Some(revision), ..self }
     }
 
@@ -183,8 +183,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headers_say_what_the_reply_knows() {
-        let reply = Reply { index: Some(7), replayed: true, ..Reply::dry_run() }.at(5);
+    fn reply_fields_become_headers() {
+        let reply = Reply { index: Some(7), replayed: true, ..Reply::dry_run() }.with_revision(5);
         let response = reply.into_response(HeaderValue::from_static("r-1"), NodeId(3));
         let expected = [
             ("x-request-id", "r-1"),
@@ -201,12 +201,12 @@ mod tests {
         let response = problem.into_response(HeaderValue::from_static("r-1"), NodeId(3));
         assert_eq!(response.headers()["content-type"], "application/problem+json");
         assert_eq!(response.headers()["www-authenticate"], "Bearer");
-        let response = Reply::done().into_response(HeaderValue::from_static("r"), NodeId(1));
+        let response = Reply::no_content().into_response(HeaderValue::from_static("r"), NodeId(1));
         assert!(!response.headers().contains_key("content-type"));
     }
 
     #[test]
-    fn whoever_is_sent_elsewhere_needs_another_connection() {
+    fn errors_to_retry_on_another_node_close_the_connection() {
         for (code, closes) in [
             (Code::NoLeader, true),
             (Code::ShuttingDown, true),

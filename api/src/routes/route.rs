@@ -3,7 +3,7 @@
 use axum::http::{Method, StatusCode};
 use gateway::RequestKind;
 use model_types::Action;
-use pipeline::Place;
+use pipeline::RequestTarget;
 use utoipa::ToSchema;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::Schema;
@@ -13,19 +13,19 @@ use utoipa::openapi::schema::Schema;
 pub(crate) struct Parameter {
     pub(crate) name: &'static str,
     /// The allowed values of the parameter. If empty, any value is allowed.
-    pub(crate) words: &'static [&'static str],
-    pub(crate) describe: &'static str,
+    pub(crate) values: &'static [&'static str],
+    pub(crate) description: &'static str,
 }
 
 const CONSISTENCY: Parameter = Parameter {
     name: "consistency",
-    words: &["linearizable", "stale"],
-    describe: "`stale` lets the node respond from its local state, which may lag behind the leader's",
+    values: &["linearizable", "stale"],
+    description: "`stale` lets the node respond from its local state, which may lag behind the leader's",
 };
 const DRY_RUN: Parameter = Parameter {
     name: "dry_run",
-    words: &["true", "false"],
-    describe: "`true` authenticates, authorizes and validates the request without executing it",
+    values: &["true", "false"],
+    description: "`true` authenticates, authorizes and validates the request without executing it",
 };
 
 /// The first path segments of the routes that also exist under `/v1/namespaces/{ns}`.
@@ -230,11 +230,11 @@ impl Route {
     }
 
     /// The scope in which the route is authorized, unless its path names a key.
-    pub(crate) fn place(&self) -> Place {
+    pub(crate) fn scope(&self) -> RequestTarget {
         if self.path.starts_with("/v1/namespaces/") || self.namespaced().is_some() {
-            Place::Namespace
+            RequestTarget::Namespace
         } else {
-            Place::Cluster
+            RequestTarget::Cluster
         }
     }
 }

@@ -30,7 +30,7 @@ pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Malformed> {
         // valid bodies.
         let mut deserializer = serde_json::Deserializer::from_slice(body);
         let detail = match serde_path_to_error::deserialize::<_, T>(&mut deserializer) {
-            Err(error) => explain(&error.path().to_string(), &error.inner().to_string()),
+            Err(error) => redact_error(&error.path().to_string(), &error.inner().to_string()),
             Ok(_) => "unexpected data follows the JSON object".to_owned(),
         };
         Malformed(detail)
@@ -64,7 +64,7 @@ pub fn parse_items<T: DeserializeOwned>(
         serde_path_to_error::deserialize::<_, T>(&mut deserializer).map_err(|error| {
             let path = error.path().to_string();
             let path = if path == "." { at } else { format!("{at}.{path}") };
-            Malformed(explain(&path, &error.inner().to_string()))
+            Malformed(redact_error(&path, &error.inner().to_string()))
         })
     });
     Ok(Input::Batch { batch: items.collect() })
@@ -78,28 +78,28 @@ struct Batch<'a> {
 }
 
 /// Removes the offending value from serde's error message, and adds the path of the field.
-fn explain(path: &str, message: &str) -> String {
+fn redact_error(path: &str, message: &str) -> String {
     let message = ["invalid type: ", "invalid value: ", "invalid length ", "unknown variant "]
         .iter()
         .find(|start| message.starts_with(**start))
         .and_then(|_| message.rfind(", expected ").or_else(|| message.rfind(", there are ")))
         .map_or(message, |at| &message[at + 2..]);
-    let message: String = in_words(message).chars().take(512).collect();
+    let message: String = replace_type_names(message).chars().take(512).collect();
     if path == "." { message } else { format!("`{path}`: {message}") }
 }
 
 /// Replaces Rust type names in an error message with plain descriptions.
-fn in_words(message: &str) -> String {
+fn replace_type_names(message: &str) -> String {
     let Some((before, expected)) = message.split_once("expected ") else {
         return message.to_owned();
     };
-    let (kind, place) = expected.split_at(expected.find(" at line").unwrap_or(expected.len()));
+    let (kind, position) = expected.split_at(expected.find(" at line").unwrap_or(expected.len()));
     let kind = match kind {
         "u8" | "u16" | "u32" | "u64" | "usize" => "a whole number",
         kind if kind.starts_with("struct ") => "an object",
         kind => kind,
     };
-    format!("{before}expected {kind}{place}")
+    format!("{before}expected {kind}{position}")
 }
 
 #[cfg(test)]
@@ -107,13 +107,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_may_be_a_file_that_an_editor_saved() {
+    fn byte_order_mark_and_crlf_are_accepted() {
         let body = "\u{feff}\r\n{\r\n\t\"bytes\": 3\r\n}\r\n";
         assert_eq!(parse::<crate::RandomRequest>(body.as_bytes()).ok().map(|it| it.bytes), Some(3));
     }
 
     #[test]
-    fn of_a_batch_that_is_too_long_no_more_is_read_than_is_refused() {
+    fn oversized_batch_keeps_only_one_extra_item() {
         let batch = |item: &str| format!(r#"{{"batch":[{}]}}"#, vec![item; 100_000].join(","));
         for item in ["1", r#"{"ciphertext":""}"#] {
             let items = parse_items::<crate::Decrypt>(batch(item).as_bytes());
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_body_is_named_and_not_echoed() {
+    fn errors_name_the_field_but_not_its_value() {
         type Encrypt = Input<crate::Encrypt>;
         let long = format!(r#"{{"plaintext":"{}"}}"#, "x?".repeat(50));
         let table: [(&str, Result<(), Malformed>, &str); 14] = [

@@ -18,7 +18,7 @@ where
     D: Deserializer<'de>,
     V: Deserialize<'de> + PartialEq,
 {
-    Ok(Option::<Distinct<V>>::deserialize(deserializer)?.map(|Distinct(map)| map))
+    Ok(Option::<UniqueKeyMap<V>>::deserialize(deserializer)?.map(|UniqueKeyMap(map)| map))
 }
 
 /// Deserializes a map patch without conflicting duplicate keys. `null` becomes `Patch::Clear`.
@@ -30,18 +30,18 @@ where
     Ok(optional(deserializer)?.map_or(Patch::Clear, Patch::Set))
 }
 
-struct Distinct<V>(BTreeMap<String, V>);
+struct UniqueKeyMap<V>(BTreeMap<String, V>);
 
-impl<'de, V: Deserialize<'de> + PartialEq> Deserialize<'de> for Distinct<V> {
+impl<'de, V: Deserialize<'de> + PartialEq> Deserialize<'de> for UniqueKeyMap<V> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Names(PhantomData))
+        deserializer.deserialize_map(UniqueKeyVisitor(PhantomData))
     }
 }
 
-struct Names<V>(PhantomData<V>);
+struct UniqueKeyVisitor<V>(PhantomData<V>);
 
-impl<'de, V: Deserialize<'de> + PartialEq> Visitor<'de> for Names<V> {
-    type Value = Distinct<V>;
+impl<'de, V: Deserialize<'de> + PartialEq> Visitor<'de> for UniqueKeyVisitor<V> {
+    type Value = UniqueKeyMap<V>;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("an object")
@@ -51,15 +51,15 @@ impl<'de, V: Deserialize<'de> + PartialEq> Visitor<'de> for Names<V> {
         let mut map = BTreeMap::new();
         while let Some((name, value)) = members.next_entry::<String, V>()? {
             match map.entry(name) {
-                Entry::Vacant(place) => drop(place.insert(value)),
-                Entry::Occupied(place) if *place.get() == value => {}
-                Entry::Occupied(place) => {
-                    let name = place.key();
+                Entry::Vacant(entry) => drop(entry.insert(value)),
+                Entry::Occupied(entry) if *entry.get() == value => {}
+                Entry::Occupied(entry) => {
+                    let name = entry.key();
                     return Err(A::Error::custom(format_args!("`{name}` has two values")));
                 }
             }
         }
-        Ok(Distinct(map))
+        Ok(UniqueKeyMap(map))
     }
 }
 
@@ -68,7 +68,7 @@ mod tests {
     use crate::{CreateKey, Patch, UpdateKey};
 
     #[test]
-    fn a_label_with_two_values_is_refused() {
+    fn a_label_with_two_values_is_rejected() {
         let create = |labels: &str| {
             let body = format!(r#"{{"name":"a","labels":{labels}}}"#);
             serde_json::from_str::<CreateKey>(&body).map(|it| it.labels.map(|it| it.len()))
@@ -76,8 +76,8 @@ mod tests {
         assert_eq!(create(r#"{"team":"a","tier":"a"}"#).unwrap(), Some(2));
         assert_eq!(create(r#"{"team":"a","team":"a"}"#).unwrap(), Some(1));
         assert_eq!(create("null").unwrap(), None);
-        let refused = create(r#"{"team":"a","team":"b"}"#).unwrap_err().to_string();
-        assert!(refused.contains("`team` has two values"), "{refused}");
+        let error = create(r#"{"team":"a","team":"b"}"#).unwrap_err().to_string();
+        assert!(error.contains("`team` has two values"), "{error}");
 
         let update = |body: &str| serde_json::from_str::<UpdateKey>(body).map(|it| it.labels);
         assert_eq!(update("{}").unwrap(), Patch::Keep);

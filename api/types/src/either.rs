@@ -26,15 +26,15 @@ where
     T: Deserialize<'de>,
     U: Deserialize<'de>,
 {
-    deserializer.deserialize_map(Shape { name, shapes: PhantomData })
+    deserializer.deserialize_map(EitherVisitor { name, shapes: PhantomData })
 }
 
-struct Shape<T, U> {
+struct EitherVisitor<T, U> {
     name: &'static str,
     shapes: PhantomData<(T, U)>,
 }
 
-impl<'de, T: Deserialize<'de>, U: Deserialize<'de>> Visitor<'de> for Shape<T, U> {
+impl<'de, T: Deserialize<'de>, U: Deserialize<'de>> Visitor<'de> for EitherVisitor<T, U> {
     type Value = Either<T, U>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -44,7 +44,7 @@ impl<'de, T: Deserialize<'de>, U: Deserialize<'de>> Visitor<'de> for Shape<T, U>
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
         let first: Option<Cow<'de, str>> = map.next_key()?;
         if first.as_deref() != Some(self.name) {
-            let rest = MapAccessDeserializer::new(Prepend { first, rest: map });
+            let rest = MapAccessDeserializer::new(PeekedMap { first, rest: map });
             return U::deserialize(rest).map(Either::Fields);
         }
         let value = map.next_value()?;
@@ -59,12 +59,12 @@ impl<'de, T: Deserialize<'de>, U: Deserialize<'de>> Visitor<'de> for Shape<T, U>
 }
 
 /// A `MapAccess` that yields an already consumed first key, followed by the rest of the map.
-struct Prepend<'de, A> {
+struct PeekedMap<'de, A> {
     first: Option<Cow<'de, str>>,
     rest: A,
 }
 
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for Prepend<'de, A> {
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for PeekedMap<'de, A> {
     type Error = A::Error;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(

@@ -6,7 +6,7 @@ use model_types::words;
 use serde::{Deserialize, Serialize};
 
 /// The URL path under which every node serves a help page for each error code.
-const PAGES: &str = "/problems/";
+const HELP_PATH: &str = "/problems/";
 
 /// Why a request failed (RFC 9457). To find the underlying cause, search the node's log for the
 /// request id.
@@ -39,7 +39,7 @@ pub struct Problem {
 impl Problem {
     pub fn new(code: Code) -> Self {
         Self {
-            r#type: format!("{PAGES}{}", code.as_str().replace('_', "-")),
+            r#type: format!("{HELP_PATH}{}", code.as_str().replace('_', "-")),
             title: code.title().to_owned(),
             status: code.status(),
             detail: None,
@@ -61,14 +61,14 @@ impl std::error::Error for Problem {}
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let said = self.detail.as_deref().unwrap_or(&self.title);
-        match self.r#type.strip_prefix(PAGES) {
+        let message = self.detail.as_deref().unwrap_or(&self.title);
+        match self.r#type.strip_prefix(HELP_PATH) {
             // This version does not know the server's error code, so take its name from the `type`
             // URL.
             Some(code) if self.code == Code::Unknown => {
-                write!(f, "{}: {said}", code.replace('-', "_"))
+                write!(f, "{}: {message}", code.replace('-', "_"))
             }
-            Some(_) | None => write!(f, "{}: {said}", self.code),
+            Some(_) | None => write!(f, "{}: {message}", self.code),
         }
     }
 }
@@ -111,11 +111,11 @@ words! {
 
 impl Code {
     pub const fn status(self) -> u16 {
-        self.line().0
+        self.status_and_title().0
     }
 
     pub const fn title(self) -> &'static str {
-        self.line().1
+        self.status_and_title().1
     }
 
     /// Whether the same request may succeed shortly. Such responses have a `Retry-After` header.
@@ -125,7 +125,7 @@ impl Code {
 
     /// The status and the title of each code.
     #[rustfmt::skip]
-    const fn line(self) -> (u16, &'static str) {
+    const fn status_and_title(self) -> (u16, &'static str) {
         match self {
             Self::Malformed => (400, "The request is malformed"),
             Self::Unauthenticated => (401, "The request has no valid credential"),
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_problem_of_a_newer_server_says_its_code() {
+    fn unknown_error_code_is_displayed() {
         let json = r#"{"type":"/problems/vault-full","title":"T","status":422,"detail":"full",
             "code":"vault_full","request_id":"r"}"#;
         let problem: Problem = serde_json::from_str(json).unwrap();

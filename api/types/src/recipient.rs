@@ -188,10 +188,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_read_the_answers_of_a_server() {
+    fn client_types_parse_server_responses() {
         let secret = PlaintextOrSealed::Plaintext(SecretBase64::from(b"hi".to_vec()));
-        let answer = Plaintext { secret, key: "a".into(), version: 1, compromised: false };
-        let json = serde_json::to_string(&answer).unwrap();
+        let response = Plaintext { secret, key: "a".into(), version: 1, compromised: false };
+        let json = serde_json::to_string(&response).unwrap();
         let read: crate::Plaintext = serde_json::from_str(&json).unwrap();
         read.plaintext.expose(|bytes| assert_eq!(bytes, b"hi"));
         assert!(serde_json::from_str::<Sealed>(&json).is_err());

@@ -10,14 +10,14 @@ use wire::{
 };
 
 /// Deserializes `json` and asserts that serializing the result gives the same JSON.
-fn round<T: Serialize + DeserializeOwned>(json: &Value) -> T {
+fn round_trip<T: Serialize + DeserializeOwned>(json: &Value) -> T {
     let value: T =
         serde_json::from_str(&json.to_string()).unwrap_or_else(|e| panic!("{e}: {json}"));
     assert_eq!(&serde_json::to_value(&value).unwrap(), json);
     value
 }
 
-fn refused<T: DeserializeOwned>(json: &str) -> String {
+fn parse_error<T: DeserializeOwned>(json: &str) -> String {
     match serde_json::from_str::<T>(json) {
         Ok(_) => panic!("accepted {json}"),
         Err(error) => error.to_string(),
@@ -26,27 +26,27 @@ fn refused<T: DeserializeOwned>(json: &str) -> String {
 
 #[test]
 fn requests_round_trip() {
-    round::<CreateKey>(&json!({"name": "a"}));
-    let key = round::<CreateKey>(&json!({
+    round_trip::<CreateKey>(&json!({"name": "a"}));
+    let key = round_trip::<CreateKey>(&json!({
         "name": "a", "algorithm": "chacha20-poly1305", "purpose": "encrypt_decrypt",
         "description": "d", "labels": {"team": "x"}, "rotation": {"period": "90d"},
         "exportable": false, "deletion_protection": true,
     }));
     assert_eq!(key.algorithm, Some(Algorithm::ChaCha20Poly1305));
-    round::<ScheduleDestruction>(&json!({"after": "36h"}));
-    round::<TransferLeader>(&json!({"to": 2}));
-    round::<Decrypt>(&json!({"ciphertext": "AQI=", "aad": "AQ=="}));
-    round::<Reencrypt>(&json!({"ciphertext": "AQI=", "to_key": "b", "to_aad": ""}));
-    round::<DataKeyRequest>(&json!({"bits": 256, "wrapped_only": true}));
-    round::<Approve>(&json!({"statement": "AQ==", "signature": "Ag=="}));
-    round::<CreateJoinToken>(&json!({"ttl": "1h", "role": "voter", "uses": 2}));
-    let token = round::<CreateToken>(&json!({"name": "ci", "ttl": "30d", "roles": ["user"]}));
+    round_trip::<ScheduleDestruction>(&json!({"after": "36h"}));
+    round_trip::<TransferLeader>(&json!({"to": 2}));
+    round_trip::<Decrypt>(&json!({"ciphertext": "AQI=", "aad": "AQ=="}));
+    round_trip::<Reencrypt>(&json!({"ciphertext": "AQI=", "to_key": "b", "to_aad": ""}));
+    round_trip::<DataKeyRequest>(&json!({"bits": 256, "wrapped_only": true}));
+    round_trip::<Approve>(&json!({"statement": "AQ==", "signature": "Ag=="}));
+    round_trip::<CreateJoinToken>(&json!({"ttl": "1h", "role": "voter", "uses": 2}));
+    let token = round_trip::<CreateToken>(&json!({"name": "ci", "ttl": "30d", "roles": ["user"]}));
     assert_eq!(token.roles, [TokenRole::User]);
 }
 
 #[test]
-fn answers_round_trip() {
-    round::<Key>(&json!({
+fn responses_round_trip() {
+    round_trip::<Key>(&json!({
         "name": "a", "id": "00ff", "algorithm": "aes-256-gcm", "purpose": "encrypt_decrypt",
         "state": "destruction_scheduled", "primary_version": 2,
         "created_at": "2026-07-01T00:00:00.000Z", "updated_at": "2026-07-01T00:00:00.001Z",
@@ -61,20 +61,20 @@ fn answers_round_trip() {
         "description": "", "labels": {}, "deletion_protection": false, "exportable": false, "revision": 9,
     });
     assert_eq!(serde_json::from_value::<Key>(released).unwrap().primary_version, 1);
-    round::<Health>(&json!({
+    round_trip::<Health>(&json!({
         "node_id": 1, "phase": "serving", "role": "leader", "leader": 1,
         "hsm": {"kind": "pkcs11", "state": "healthy"}, "version": "0.1.0",
     }));
-    round::<Join>(&json!({
+    round_trip::<Join>(&json!({
         "id": "j", "name": "n4", "zone": "z", "role": "voter", "fingerprint": "ab:cd",
         "statement": "AQ==", "requested_at": "2026-07-01T00:00:00.000Z",
     }));
-    round::<ListKeys>(&json!({"state": "enabled", "algorithm": "ed25519", "page_size": 5}));
+    round_trip::<ListKeys>(&json!({"state": "enabled", "algorithm": "ed25519", "page_size": 5}));
 }
 
 /// A client must accept enum values that a newer server has added.
 #[test]
-fn answers_have_words_of_tomorrow() {
+fn responses_accept_unknown_enum_values() {
     macro_rules! unknown {
         ($($of:ident)*) => {$(
             let word: wire::$of = serde_json::from_str(r#""tomorrow""#).unwrap();
@@ -87,7 +87,7 @@ fn answers_have_words_of_tomorrow() {
         Code FormatWaitReason HsmKind HsmState KekState KeyState NamespaceState Phase RecoveryPath Role
         StorageState SuccessionCause TombstoneState VersionState
     }
-    let key = round::<Key>(&json!({
+    let key = round_trip::<Key>(&json!({
         "name": "a", "id": "00ff", "algorithm": "aes-512-gcm", "purpose": "wrap", "state": "enabled",
         "primary_version": 1, "created_at": "2026-07-01T00:00:00.000Z",
         "updated_at": "2026-07-01T00:00:00.000Z", "description": "", "labels": {},
@@ -96,7 +96,7 @@ fn answers_have_words_of_tomorrow() {
         "policy_only": false,
     }));
     assert_eq!(key.algorithm.to_string(), "aes-512-gcm");
-    let token = round::<wire::Token>(&json!({
+    let token = round_trip::<wire::Token>(&json!({
         "id": "7f", "name": "ci", "roles": ["user", "approver"], "created_at": "2026-07-01T00:00:00.000Z",
         "bindings": [],
     }));
@@ -105,54 +105,58 @@ fn answers_have_words_of_tomorrow() {
 }
 
 #[test]
-fn a_patch_tells_absent_from_null() {
-    let patch = round::<UpdateKey>(&json!({"rotation": null, "labels": {"a": "1", "b": null}}));
+fn a_patch_distinguishes_absent_from_null() {
+    let patch =
+        round_trip::<UpdateKey>(&json!({"rotation": null, "labels": {"a": "1", "b": null}}));
     assert_eq!(patch.rotation, Patch::Clear);
     assert_eq!(patch.description, Patch::Keep);
     let Patch::Set(labels) = patch.labels else { panic!("labels are set") };
     assert_eq!(labels["b"], None);
-    let settings = round::<SettingsPatch>(&json!({"min_destruction_after": "36h"}));
+    let settings = round_trip::<SettingsPatch>(&json!({"min_destruction_after": "36h"}));
     assert_eq!(settings.idempotency_window, Patch::Keep);
-    let settings = round::<SettingsPatch>(&json!({"kek_wraps_max": 1000, "rewrap_rate": 0}));
+    let settings = round_trip::<SettingsPatch>(&json!({"kek_wraps_max": 1000, "rewrap_rate": 0}));
     assert_eq!(settings.rewrap_rate, Patch::Set(0));
 }
 
 #[test]
 fn one_item_or_a_batch() {
-    let one = round::<Input<Encrypt>>(&json!({"plaintext": "aGk=", "aad": "AQ=="}));
+    let one = round_trip::<Input<Encrypt>>(&json!({"plaintext": "aGk=", "aad": "AQ=="}));
     assert!(matches!(one, Input::One(Encrypt { .. })));
     let many =
-        round::<Input<Encrypt>>(&json!({"batch": [{"plaintext": "aGk="}, {"plaintext": ""}]}));
+        round_trip::<Input<Encrypt>>(&json!({"batch": [{"plaintext": "aGk="}, {"plaintext": ""}]}));
     assert!(matches!(many, Input::Batch { batch } if batch.len() == 2));
     let problem = wire::Problem::new(wire::Code::CryptographicFailure);
-    let answer = round::<Answer<wire::Plaintext>>(&json!({"results": [
+    let answer = round_trip::<Answer<wire::Plaintext>>(&json!({"results": [
         {"plaintext": "aGk=", "key": "a", "version": 1}, {"problem": problem},
     ]}));
     let Answer::Batch { results } = answer else { panic!("a batch") };
     assert!(matches!(results[1], Outcome::Failed { .. }));
     assert!(matches!(
-        round(&json!({"plaintext": "aGk=", "key": "a", "version": 1})),
+        round_trip(&json!({"plaintext": "aGk=", "key": "a", "version": 1})),
         Answer::<wire::Plaintext>::One(_)
     ));
 }
 
 #[test]
-fn what_is_wrong_is_named() {
+fn errors_name_the_problem() {
     let table = [
-        (refused::<CreateKey>("{}"), "missing field `name`"),
-        (refused::<CreateKey>(r#"{"name":"a","nam":1}"#), "unknown field `nam`"),
-        (refused::<CreateKey>(r#"{"name":"a","algorithm":"des"}"#), "unknown variant `des`"),
-        (refused::<CreateKey>(r#"{"name":1}"#), "expected a string"),
-        (refused::<Input<Encrypt>>("{}"), "missing field `plaintext`"),
-        (refused::<Input<Encrypt>>(r#"{"plaintext":"!"}"#), "base64"),
-        (refused::<Input<Encrypt>>(r#"{"plaintext":"","add":""}"#), "unknown field `add`"),
-        (refused::<Input<Encrypt>>(r#"{"batch":[],"aad":""}"#), "unknown field `aad`"),
-        (refused::<Input<Encrypt>>(r#"{"plaintext":"","batch":[]}"#), "unknown field `batch`"),
-        (refused::<Input<Encrypt>>(r#"{"batch":[{"plaintext":"","x":1}]}"#), "unknown field `x`"),
-        (refused::<Input<Encrypt>>(r#"{"plaintext":"","plaintext":""}"#), "duplicate field"),
-        (refused::<Input<Encrypt>>("[]"), "expected an object"),
-        (refused::<ScheduleDestruction>(r#"{"after":"soon"}"#), "not a duration"),
-        (refused::<SettingsPatch>(r#"{"min":1}"#), "unknown field `min`"),
+        (parse_error::<CreateKey>("{}"), "missing field `name`"),
+        (parse_error::<CreateKey>(r#"{"name":"a","nam":1}"#), "unknown field `nam`"),
+        (parse_error::<CreateKey>(r#"{"name":"a","algorithm":"des"}"#), "unknown variant `des`"),
+        (parse_error::<CreateKey>(r#"{"name":1}"#), "expected a string"),
+        (parse_error::<Input<Encrypt>>("{}"), "missing field `plaintext`"),
+        (parse_error::<Input<Encrypt>>(r#"{"plaintext":"!"}"#), "base64"),
+        (parse_error::<Input<Encrypt>>(r#"{"plaintext":"","add":""}"#), "unknown field `add`"),
+        (parse_error::<Input<Encrypt>>(r#"{"batch":[],"aad":""}"#), "unknown field `aad`"),
+        (parse_error::<Input<Encrypt>>(r#"{"plaintext":"","batch":[]}"#), "unknown field `batch`"),
+        (
+            parse_error::<Input<Encrypt>>(r#"{"batch":[{"plaintext":"","x":1}]}"#),
+            "unknown field `x`",
+        ),
+        (parse_error::<Input<Encrypt>>(r#"{"plaintext":"","plaintext":""}"#), "duplicate field"),
+        (parse_error::<Input<Encrypt>>("[]"), "expected an object"),
+        (parse_error::<ScheduleDestruction>(r#"{"after":"soon"}"#), "not a duration"),
+        (parse_error::<SettingsPatch>(r#"{"min":1}"#), "unknown field `min`"),
     ];
     for (message, expected) in table {
         assert!(message.contains(expected), "{message:?} does not say {expected:?}");

@@ -8,11 +8,11 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use benches::access::{admin, issuer, many, post, text};
-use benches::cluster::{size, target};
-use benches::load::{Load, Pace, Request, Target};
-use benches::report::{Bar, Row, Spread, judge, rate, server_cpu_us};
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use benches::access::{admin, issuer, post, run_concurrently, string_field};
+use benches::cluster::{env_or, target};
+use benches::load::{LoadTarget, Pacing, Request, Workload};
+use benches::report::{ResultRow, Spread, ThresholdResult, rate, report_thresholds, server_cpu_us};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::random::Random;
 use client::{Client, Place};
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ const TEAMS: usize = 5;
 const LOOPBACK: &str = "127.0.0.0/8";
 
 /// One of the two clusters being compared, with its test keys and tokens.
-struct Side {
+struct BenchCluster {
     cluster: DevCluster,
     admin: Client,
     ids: Vec<String>,
@@ -33,60 +33,72 @@ struct Side {
 
 /// The condition that a permit policy puts on the AAD, in addition to source address and key label.
 #[derive(Clone, Copy, PartialEq)]
-enum Aad {
+enum AadCondition {
     Any,
-    OfItsTeam,
+    TeamPrefix,
 }
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let principals = size("BENCH_PRINCIPALS", TEAMS);
-    let (by_label, _) = cost("source and label, one node", 1, principals, Aad::Any).await;
-    let (by_aad, plain) = cost("aad, three nodes", 3, principals, Aad::OfItsTeam).await;
-    let bars: [Bar; 3] = [
+    let principals = env_or("BENCH_PRINCIPALS", TEAMS);
+    let (by_label, _) = cost("source and label, one node", 1, principals, AadCondition::Any).await;
+    let (by_aad, plain) = cost("aad, three nodes", 3, principals, AadCondition::TeamPrefix).await;
+    let thresholds: [ThresholdResult; 3] = [
         ("policies on source and label: 0.95 by CPU second", by_label >= 0.95),
         ("policies on aad: 0.8 by CPU second", by_aad >= 0.8),
-        ("the medians of two kinds of 401 are within 5 %", refusals(plain).await <= 0.05),
+        (
+            "the medians of two kinds of 401 are within 5 %",
+            auth_timing_difference(plain).await <= 0.05,
+        ),
     ];
-    judge(&bars, principals >= PRINCIPALS_FULL)
+    report_thresholds(&thresholds, principals >= PRINCIPALS_FULL)
 }
 
 /// Returns the ratio of requests per CPU second with policies to that with roles only, and the
 /// roles-only cluster for reuse.
-async fn cost(name: &str, nodes: usize, principals: usize, aad: Aad) -> (f64, Side) {
+async fn cost(
+    name: &str,
+    nodes: usize,
+    principals: usize,
+    aad: AadCondition,
+) -> (f64, BenchCluster) {
     let (with, without) = tokio::join!(
-        Side::start(nodes, principals, &[]),
-        Side::start(nodes, principals, &["user"])
+        BenchCluster::start(nodes, principals, &[]),
+        BenchCluster::start(nodes, principals, &["user"])
     );
-    with.put_rights(aad).await;
+    with.grant_permissions(aad).await;
     with.assert_that_policies_decide(aad).await;
 
     let sides = [&with, &without].map(|side| (target(&side.cluster), side.load(aad)));
-    let span = Duration::from_secs_f64(size("BENCH_SECONDS", 0.2));
+    let span = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.2));
     let mut measured = [Vec::new(), Vec::new()];
-    for round in 0..size("BENCH_ROUNDS", 1_usize) {
+    for round in 0..env_or("BENCH_ROUNDS", 1_usize) {
         for side in [round % 2, 1 - round % 2] {
             let (target, load) = &sides[side];
-            measured[side].push(target.drive(load, Pace::Closed, 64, span).await);
+            measured[side].push(target.drive(load, Pacing::Closed, 64, span).await);
         }
     }
     for (side, rounds) in ["policies", "roles alone"].into_iter().zip(&measured) {
-        let Row { rate, server_cpu_us, p50_us, .. } = Row::new(side, rounds);
+        let ResultRow { rate, server_cpu_us, p50_us, .. } = ResultRow::new(side, rounds);
         println!(
             "FIGURE {name}, {side}: requests/s, CPU us/request, p50 us = {:.0}, {:.1}, {p50_us}",
             rate.median, server_cpu_us.median
         );
     }
     let [policies, roles] = &measured;
-    let by_cpu = Spread::of_ratios(roles, policies, server_cpu_us);
-    println!("FIGURE {name}: ratio by rate = {}", Spread::of_ratios(policies, roles, rate).show(3));
+    let by_cpu = Spread::from_ratios(roles, policies, server_cpu_us);
+    println!(
+        "FIGURE {name}: ratio by rate = {}",
+        Spread::from_ratios(policies, roles, rate).show(3)
+    );
     println!("FIGURE {name}: ratio by CPU second = {}", by_cpu.show(3));
     (by_cpu.median, without)
 }
 
-impl Side {
+impl BenchCluster {
     async fn start(nodes: usize, principals: usize, roles: &[&str]) -> Self {
-        let cluster = DevCluster::start(&Plan { nodes, ..Plan::default() }).await;
+        let cluster =
+            DevCluster::start(&ClusterOptions { nodes, ..ClusterOptions::default() }).await;
         let admin = admin(&cluster).await;
         for team in 0..TEAMS {
             let labels = json!({"team": format!("t{team}"), "stage": "live"});
@@ -94,18 +106,18 @@ impl Side {
         }
         let retired = json!({"name": "retired", "labels": {"team": "t0", "stage": "retired"}});
         post(&admin, "/v1/keys", &retired).await;
-        let made = many(principals, async |number| {
+        let made = run_concurrently(principals, async |number| {
             post(&admin, "/v1/tokens", &json!({"name": format!("p{number}"), "roles": roles})).await
         })
         .await;
         let [ids, tokens] =
-            ["id", "token"].map(|it| made.iter().map(|one| text(one, it)).collect());
+            ["id", "token"].map(|it| made.iter().map(|one| string_field(one, it)).collect());
         Self { cluster, admin, ids, tokens }
     }
 
     /// Gives each token a permit policy, a forbid policy and a role that cannot encrypt. The
     /// remaining role bindings go to unrelated users and groups.
-    async fn put_rights(&self, aad: Aad) {
+    async fn grant_permissions(&self, aad: AadCondition) {
         for (number, id) in self.ids.iter().enumerate() {
             self.put_permit(number, LOOPBACK, aad).await;
             let forbid = format!(
@@ -115,7 +127,7 @@ impl Side {
             self.put_policy(&format!("forbid-{number}"), forbid).await;
         }
         let _provider = issuer(&self.admin, "corp").await;
-        many(size("BENCH_BINDINGS", 20), async |number| {
+        run_concurrently(env_or("BENCH_BINDINGS", 20), async |number| {
             let (subject, role) = match self.ids.get(number) {
                 Some(id) => (format!("token:{id}"), "auditor"),
                 None if number % 4 == 0 => (format!("group:corp/g{number}"), "user"),
@@ -126,11 +138,13 @@ impl Side {
         .await;
     }
 
-    async fn put_permit(&self, number: usize, network: &str, aad: Aad) {
+    async fn put_permit(&self, number: usize, network: &str, aad: AadCondition) {
         let (id, team) = (&self.ids[number], number % TEAMS);
         let on_aad = match aad {
-            Aad::Any => String::new(),
-            Aad::OfItsTeam => format!(r#"&& context has aad && context.aad like "t{team}/*""#),
+            AadCondition::Any => String::new(),
+            AadCondition::TeamPrefix => {
+                format!(r#"&& context has aad && context.aad like "t{team}/*""#)
+            }
         };
         let permit = format!(
             r#"permit (principal == Token::"{id}", action == Action::"encrypt", resource is Key)
@@ -147,7 +161,7 @@ impl Side {
 
     /// Asserts that each policy condition can deny a request, and that the audit record names the
     /// permitting policy.
-    async fn assert_that_policies_decide(&self, aad: Aad) {
+    async fn assert_that_policies_decide(&self, aad: AadCondition) {
         let first = self.admin.with_token(&self.tokens[0]).expect("it is a token");
         let encrypt = async |key: &str, aad: &str| {
             let request = client::Request::usage(path(key)).json(&body(aad)).expect("it is JSON");
@@ -155,7 +169,11 @@ impl Side {
         };
         assert_eq!(encrypt("k1", "t0/1").await.status, 403, "the key of another team");
         assert_eq!(encrypt("retired", "t0/1").await.status, 403, "a retired key");
-        assert_eq!(encrypt("k0", "t1/1").await.status == 403, aad == Aad::OfItsTeam, "another aad");
+        assert_eq!(
+            encrypt("k0", "t1/1").await.status == 403,
+            aad == AadCondition::TeamPrefix,
+            "another aad"
+        );
         self.put_permit(0, "127.9.0.0/16", aad).await;
         assert_eq!(encrypt("k0", "t0/1").await.status, 403, "another source");
         self.put_permit(0, LOOPBACK, aad).await;
@@ -166,15 +184,17 @@ impl Side {
 
     /// Builds the encrypt workload, with one principal per connection. If the policy checks the
     /// AAD, every request has a different one.
-    fn load(&self, aad: Aad) -> Load {
+    fn load(&self, aad: AadCondition) -> Workload {
         let (tokens, count) = (self.tokens.clone(), self.tokens.len());
         let request = move |connection: usize, name: &str| {
             let (token, team) = (&tokens[connection % count], connection % count % TEAMS);
             Request::json(token, &path(&format!("k{team}")), &body(&format!("t{team}/{name}")))
         };
         match aad {
-            Aad::Any => Load::Each((0..count).map(|number| request(number, "")).collect()),
-            Aad::OfItsTeam => Load::new(move |name| {
+            AadCondition::Any => {
+                Workload::Each((0..count).map(|number| request(number, "")).collect())
+            }
+            AadCondition::TeamPrefix => Workload::new(move |name| {
                 let connection = name.split('-').next().and_then(|index| index.parse().ok());
                 request(connection.expect("a name begins with its connection"), &name)
             }),
@@ -192,24 +212,25 @@ fn body(aad: &str) -> Value {
 
 /// Returns the relative difference in median 401 latency between an unknown token and a wrong
 /// secret, on the leader or a follower, whichever is larger.
-async fn refusals(mut side: Side) -> f64 {
+async fn auth_timing_difference(mut side: BenchCluster) -> f64 {
     // Disable throttling of failed logins, which would return 429 after the first twenty.
     for node in 0..side.cluster.nodes.len() {
         side.cluster.reconfigure(node, |config| config + "\n[access]\nfailures_max = 0\n").await;
     }
     side.cluster.await_caught_up().await;
-    let (leader, strangers) = (side.cluster.leader().await, target(&side.cluster).for_strangers());
-    let at_leader = difference("leader", &strangers.only(leader), &side.tokens[0]).await;
-    let follower = strangers.only((leader + 1) % side.cluster.nodes.len());
+    let (leader, unauthenticated) =
+        (side.cluster.leader().await, target(&side.cluster).unauthenticated());
+    let at_leader = difference("leader", &unauthenticated.only(leader), &side.tokens[0]).await;
+    let follower = unauthenticated.only((leader + 1) % side.cluster.nodes.len());
     at_leader.max(difference("follower", &follower, &side.tokens[0]).await)
 }
 
-async fn difference(name: &str, node: &Target, token: &str) -> f64 {
+async fn difference(name: &str, node: &LoadTarget, token: &str) -> f64 {
     let [prefix, id, secret] = token.split('.').collect::<Vec<_>>()[..] else {
         panic!("a token has three parts");
     };
     let mut random = Random::new(Random::seed());
-    let mixed: Vec<_> = (0..size("BENCH_REFUSALS", 100))
+    let mixed: Vec<_> = (0..env_or("BENCH_REFUSALS", 100))
         .map(|_| {
             let is_known = random.percent(50);
             let id = if is_known { id.to_owned() } else { shuffled(id, &mut random) };

@@ -8,11 +8,11 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use benches::access::{admin, issuer, many, post, text};
-use benches::cluster::size;
+use benches::access::{admin, issuer, post, run_concurrently, string_field};
+use benches::cluster::env_or;
 use benches::memory::resident_of;
-use benches::report::{Spread, judge};
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use benches::report::{Spread, report_thresholds};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::issuer::Signer;
 use client::{Client, Request};
 use serde_json::{Value, json};
@@ -25,9 +25,10 @@ const PAGE: usize = 200;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let (principals, keys) = (size("SCALE_PRINCIPALS", 60), size("SCALE_KEYS", 90));
+    let (principals, keys) = (env_or("SCALE_PRINCIPALS", 60), env_or("SCALE_KEYS", 90));
     assert!(keys >= principals, "each principal uses a key of its own");
-    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let client = admin(&cluster).await;
     let providers = [issuer(&client, ISSUERS[0]).await, issuer(&client, ISSUERS[1]).await];
     let signers = providers.each_ref().map(|(_, signer)| signer);
@@ -37,12 +38,13 @@ async fn main() -> ExitCode {
     println!("FIGURE {keys} keys are created in = {:.1?}", began.elapsed());
     let began = Instant::now();
     let credentials =
-        many(principals, async |number| principal(&client, number, signers).await).await;
+        run_concurrently(principals, async |number| principal(&client, number, signers).await)
+            .await;
     println!("FIGURE {principals} principals get their role and log in = {:.1?}", began.elapsed());
     let (_, filling_mib) = resident_of(cluster.nodes[0].process_id);
 
     cluster.kill(0);
-    cluster.await_end(0).await;
+    cluster.await_exit(0).await;
     let began = Instant::now();
     cluster.restart(0).await;
     let client = admin(&cluster).await;
@@ -52,7 +54,7 @@ async fn main() -> ExitCode {
     let (started_mib, _) = resident_of(cluster.nodes[0].process_id);
 
     let began = Instant::now();
-    many(principals, async |number| {
+    run_concurrently(principals, async |number| {
         for credential in &credentials[number] {
             assert_eq!(encrypt(&client, credential, number).await, 200, "principal {number}");
         }
@@ -69,12 +71,12 @@ async fn main() -> ExitCode {
         "FIGURE resident MiB after the start, after uses and lists = {started_mib}, {used_mib}"
     );
     println!("FIGURE resident MiB at most = {peak_mib}");
-    let bars = [
+    let thresholds = [
         ("it starts in 30 s", start <= Duration::from_secs(30)),
         ("it takes at most 600 MiB", peak_mib <= 600),
         ("a list answers in 100 ms", slowest <= 100.0),
     ];
-    judge(&bars, keys >= KEYS_FULL)
+    report_thresholds(&thresholds, keys >= KEYS_FULL)
 }
 
 /// Returns an API path in the namespace of key or principal `number`. Namespaces are assigned
@@ -87,7 +89,7 @@ async fn create_keys(client: &Client, count: usize) {
     for name in NAMESPACES {
         post(client, "/v1/namespaces", &json!({"name": name})).await;
     }
-    many(count, async |number| {
+    run_concurrently(count, async |number| {
         let labels = json!({"team": format!("t{}", number % 1_000)});
         let key = json!({"name": key_name(number), "labels": labels});
         post(client, &path(number, "keys"), &key).await;
@@ -108,14 +110,17 @@ async fn principal(client: &Client, number: usize, signers: [&Signer; 2]) -> Vec
         make("bindings", json!({"subject": subject, "role": "user"})).await;
     };
     let login = async |login: Value| {
-        text(&post(&client.without_token(), "/v1/auth/login", &login).await, "token")
+        string_field(&post(&client.without_token(), "/v1/auth/login", &login).await, "token")
     };
     match number % 10 {
-        0 => vec![text(&make("tokens", json!({"name": name, "roles": ["user"]})).await, "token")],
+        0 => vec![string_field(
+            &make("tokens", json!({"name": name, "roles": ["user"]})).await,
+            "token",
+        )],
         1 => {
-            bind(text(&make("machines", json!({"name": name})).await, "principal")).await;
+            bind(string_field(&make("machines", json!({"name": name})).await, "principal")).await;
             let secret =
-                text(&make(&format!("machines/{name}/secrets"), json!({})).await, "secret");
+                string_field(&make(&format!("machines/{name}/secrets"), json!({})).await, "secret");
             vec![login(json!({"method": "machine", "secret": secret})).await]
         }
         _ => {

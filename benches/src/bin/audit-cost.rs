@@ -10,11 +10,11 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use benches::cluster::{metrics, size, target};
-use benches::load::{Load, Pace, Round, Target};
-use benches::report::{Bar, Row, Spread, judge, rate, server_cpu_us};
+use benches::cluster::{env_or, metrics, target};
+use benches::load::{LoadTarget, Pacing, RoundResult, Workload};
+use benches::report::{ResultRow, Spread, ThresholdResult, rate, report_thresholds, server_cpu_us};
 use benches::scrape::{buckets, median, sum};
-use chaos_tests::dev_cluster::released::Start;
+use chaos_tests::dev_cluster::released::ReleaseOptions;
 use chaos_tests::dev_cluster::{DevCluster, binary};
 use serde_json::{Value, json};
 use wire::Bytes64;
@@ -26,13 +26,13 @@ const SYNC_US_MAX: f64 = 500.0;
 #[tokio::main]
 async fn main() -> ExitCode {
     let audited = start(binary()).await;
-    let mut bars = Vec::from(cost_of_records(&audited).await);
-    bars.push(cost_of_a_dead_webhook().await);
-    bars.push(flood(&audited).await);
-    judge(&bars, true)
+    let mut thresholds = Vec::from(cost_of_records(&audited).await);
+    thresholds.push(cost_of_a_dead_webhook().await);
+    thresholds.push(flood(&audited).await);
+    report_thresholds(&thresholds, true)
 }
 
-async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
+async fn cost_of_records(audited: &DevCluster) -> [ThresholdResult; 4] {
     let program = std::env::var_os("STRONGROOM_UNAUDITED")
         .expect("STRONGROOM_UNAUDITED must be set: run `cargo xtask prove audit-cost`");
     let unaudited = start(program.into()).await;
@@ -40,8 +40,8 @@ async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
         unaudited.client().audit().await.is_err(),
         "the baseline build must not have an audit log"
     );
-    let (pair, rounds) = ([target(audited), target(&unaudited)], size("BENCH_ROUNDS", 1));
-    let few = compare("64 callers", &pair, Pace::Closed, 64, rounds).await;
+    let (pair, rounds) = ([target(audited), target(&unaudited)], env_or("BENCH_ROUNDS", 1));
+    let few = compare("64 callers", &pair, Pacing::Closed, 64, rounds).await;
     let [sync_us, round_us] = ["wal_sync", "audit_commit"].map(|name| {
         1e6 * median(&buckets(&metrics(audited), &format!("strongroom_{name}_seconds")))
     });
@@ -54,10 +54,16 @@ async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
         .map(|it| sum(&metrics(audited), &format!("strongroom_audit_commit_seconds_{it}")));
     println!("FIGURE 64 callers: mean of a commit round = {:.0} us", 1e6 * seconds / count);
     let round_us = round_us.min(1e6 * seconds / count);
-    let many = compare("256 callers", &pair, Pace::Closed, 256, rounds).await;
+    let many = compare("256 callers", &pair, Pacing::Closed, 256, rounds).await;
     for per_second in [1_000, 4_000] {
-        compare(&format!("{per_second}/s"), &pair, Pace::Open(per_second), 64, rounds.div_ceil(5))
-            .await;
+        compare(
+            &format!("{per_second}/s"),
+            &pair,
+            Pacing::Open(per_second),
+            64,
+            rounds.div_ceil(5),
+        )
+        .await;
     }
     [
         ("64 callers: 0.75 by CPU second", few.by_cpu >= 0.75),
@@ -69,7 +75,7 @@ async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
 
 /// Measures the slowdown from two dead audit webhooks: one never responds, and the other refuses
 /// connections.
-async fn cost_of_a_dead_webhook() -> Bar {
+async fn cost_of_a_dead_webhook() -> ThresholdResult {
     // Start two fresh clusters, so that the webhooks are the only difference.
     let (with, without) = (start(binary()).await, start(binary()).await);
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -79,23 +85,24 @@ async fn cost_of_a_dead_webhook() -> Bar {
         let options =
             json!({"url": format!("http://{}", address.expect("it is bound")), "secret": "s"});
         let _: Value = target(&with)
-            .ask("/v1/audit/sinks", &json!({"kind": "webhook", "options": options}))
+            .post_json("/v1/audit/sinks", &json!({"kind": "webhook", "options": options}))
             .await;
     }
     let rounds =
-        Duration::from_secs(size("BENCH_OUTAGE_SECONDS", 1)).as_millis() / span().as_millis();
+        Duration::from_secs(env_or("BENCH_OUTAGE_SECONDS", 1)).as_millis() / span().as_millis();
     let cost =
-        compare("dead webhooks", &[target(&with), target(&without)], Pace::Closed, 64, rounds)
+        compare("dead webhooks", &[target(&with), target(&without)], Pacing::Closed, 64, rounds)
             .await;
     let sinks = with.client().sinks().await.expect("the node responds").sinks;
     println!("FIGURE dead webhooks: leaves that wait = {}", sinks[0].lag);
     ("dead webhooks: less than 5 %", cost.by_rate.min(cost.by_cpu) > 0.95)
 }
 
-async fn flood(cluster: &DevCluster) -> Bar {
-    let (strangers, seconds) = (target(cluster).for_strangers(), size("BENCH_FLOOD_SECONDS", 2));
-    let round = strangers
-        .drive(&encrypt(&strangers), Pace::Open(20_000), 64, Duration::from_secs(seconds))
+async fn flood(cluster: &DevCluster) -> ThresholdResult {
+    let (unauthenticated, seconds) =
+        (target(cluster).unauthenticated(), env_or("BENCH_FLOOD_SECONDS", 2));
+    let round = unauthenticated
+        .drive(&encrypt(&unauthenticated), Pacing::Open(20_000), 64, Duration::from_secs(seconds))
         .await;
     let query = [("principal", Some("stranger".into())), ("order", Some("oldest".into()))];
     let mut leaves =
@@ -114,7 +121,7 @@ async fn flood(cluster: &DevCluster) -> Bar {
 
 /// The throughput ratio, CPU efficiency ratio and added latency of one cluster against another, as
 /// medians over all rounds.
-struct Compared {
+struct Comparison {
     by_rate: f64,
     by_cpu: f64,
     added_us: f64,
@@ -123,11 +130,11 @@ struct Compared {
 /// Benchmarks the first target against the second, alternating which goes first in each round.
 async fn compare(
     name: &str,
-    pair: &[Target; 2],
-    pace: Pace,
+    pair: &[LoadTarget; 2],
+    pace: Pacing,
     connections: usize,
     rounds: u128,
-) -> Compared {
+) -> Comparison {
     let mut measured = [Vec::new(), Vec::new()];
     for round in 0..rounds {
         for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
@@ -138,38 +145,40 @@ async fn compare(
     }
     eprintln!();
     for (side, rounds) in ["with", "without"].into_iter().zip(&measured) {
-        let Row { rate, server_cpu_us, p50_us, .. } = Row::new(side, rounds);
+        let ResultRow { rate, server_cpu_us, p50_us, .. } = ResultRow::new(side, rounds);
         println!(
             "FIGURE {name}, {side}: requests/s, CPU us/request, p50 us = {:.0}, {:.1}, {p50_us}",
             rate.median, server_cpu_us.median
         );
     }
     let [with, without] = &measured;
-    let p50 = |round: &Round| {
+    let p50 = |round: &RoundResult| {
         1e6 * Duration::from_micros(round.latency_us.value_at_quantile(0.5)).as_secs_f64()
     };
-    let (by_rate, by_cpu) =
-        (Spread::of_ratios(with, without, rate), Spread::of_ratios(without, with, server_cpu_us));
+    let (by_rate, by_cpu) = (
+        Spread::from_ratios(with, without, rate),
+        Spread::from_ratios(without, with, server_cpu_us),
+    );
     let added =
         Spread::of(with.iter().zip(without).map(|(with, without)| p50(with) - p50(without)));
     println!("FIGURE {name}: ratio by rate = {}", by_rate.show(3));
     println!("FIGURE {name}: ratio by CPU second = {}", by_cpu.show(3));
     println!("FIGURE {name}: added p50, us = {}", added.show(0));
-    Compared { by_rate: by_rate.median, by_cpu: by_cpu.median, added_us: added.median }
+    Comparison { by_rate: by_rate.median, by_cpu: by_cpu.median, added_us: added.median }
 }
 
 async fn start(program: PathBuf) -> DevCluster {
-    let cluster = DevCluster::start_of(&Start::of(&program)).await;
+    let cluster = DevCluster::start_release(&ReleaseOptions::new(&program)).await;
     let _: Value = target(&cluster)
-        .ask("/v1/keys", &json!({"name": "bench", "algorithm": "aes-256-gcm"}))
+        .post_json("/v1/keys", &json!({"name": "bench", "algorithm": "aes-256-gcm"}))
         .await;
     cluster
 }
 
-fn encrypt(target: &Target) -> Load {
-    Load::same(target, "/v1/keys/bench/encrypt", &json!({"plaintext": Bytes64(vec![7; 64])}))
+fn encrypt(target: &LoadTarget) -> Workload {
+    Workload::same(target, "/v1/keys/bench/encrypt", &json!({"plaintext": Bytes64(vec![7; 64])}))
 }
 
 fn span() -> Duration {
-    Duration::from_secs_f64(size("BENCH_SECONDS", 1.0))
+    Duration::from_secs_f64(env_or("BENCH_SECONDS", 1.0))
 }

@@ -8,47 +8,50 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use benches::cluster::{size, target};
+use benches::cluster::{env_or, target};
 use benches::cpu;
-use benches::load::{Load, Pace};
+use benches::load::{Pacing, Workload};
 use benches::replica::{
-    Meeting, Node, begin_audit, create_key, done, encryptions, initialise, key_id,
+    BenchNode, PeerDiscovery, begin_audit, commit_command, create_key, encryptions, initialise,
+    key_id,
 };
 use benches::report::{Spread, server_cpu_us};
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use serde_json::{Value, json};
 use wire::Bytes64;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const BAR_PERCENT: f64 = 3.0;
+const THRESHOLD_PERCENT: f64 = 3.0;
 /// Encryptions per batch. This is conservative: 64 clients produce larger batches, in which
 /// counting costs less per operation.
-const USES: u32 = 32;
+const OPERATIONS_PER_BATCH: u32 = 32;
 const KEY: u64 = 1;
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    let (dir, cluster) =
-        (tempfile::tempdir().expect("a directory"), DevCluster::start(&Plan::default()).await);
+    let (dir, cluster) = (
+        tempfile::tempdir().expect("a directory"),
+        DevCluster::start(&ClusterOptions::default()).await,
+    );
     let nodes = target(&cluster);
-    let _: Value = nodes.ask("/v1/keys", &json!({"name": "k"})).await;
+    let _: Value = nodes.post_json("/v1/keys", &json!({"name": "k"})).await;
     let load =
-        Load::same(&nodes, "/v1/keys/k/encrypt", &json!({"plaintext": Bytes64(vec![7; 64])}));
-    let (node, _) = Node::start(&Meeting::at(dir.path()), 1, |_| {}).await;
+        Workload::same(&nodes, "/v1/keys/k/encrypt", &json!({"plaintext": Bytes64(vec![7; 64])}));
+    let (node, _) = BenchNode::start(&PeerDiscovery::at(dir.path()), 1, |_| {}).await;
     node.replica.initialise().await.expect("it is initialised");
     for command in [initialise()].into_iter().chain(begin_audit()).chain([create_key(1, KEY)]) {
-        done(&node, command).await;
+        commit_command(&node, command).await;
     }
 
     let (mut numbers, mut costs, mut shares) = (2.., Vec::new(), Vec::new());
-    for round in 0..size("BENCH_ROUNDS", 1_usize) {
+    for round in 0..env_or("BENCH_ROUNDS", 1_usize) {
         let mut us = [0.0; 2];
         for side in [round % 2, 1 - round % 2] {
-            us[side] = us_a_use(&node, &mut numbers, side == 0).await;
+            us[side] = cpu_us_per_operation(&node, &mut numbers, side == 0).await;
         }
-        let whole = nodes.drive(&load, Pace::Closed, 64, Duration::from_secs(1)).await;
+        let whole = nodes.drive(&load, Pacing::Closed, 64, Duration::from_secs(1)).await;
         costs.push(us[0] - us[1]);
         shares.push(100.0 * 3.0 * (us[0] - us[1]) / server_cpu_us(&whole));
     }
@@ -56,23 +59,32 @@ async fn main() -> ExitCode {
     let share = Spread::of(shares);
     println!("FIGURE counting: CPU us a use and node = {}", Spread::of(costs).show(2));
     println!(
-        "FIGURE counting: % of encrypt on three nodes (bar {BAR_PERCENT}) = {}",
+        "FIGURE counting: % of encrypt on three nodes (bar {THRESHOLD_PERCENT}) = {}",
         share.show(1)
     );
-    if share.median <= BAR_PERCENT { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if share.median <= THRESHOLD_PERCENT { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-async fn us_a_use(node: &Node, numbers: impl Iterator<Item = u64>, is_counted: bool) -> f64 {
+async fn cpu_us_per_operation(
+    node: &BenchNode,
+    numbers: impl Iterator<Item = u64>,
+    is_counted: bool,
+) -> f64 {
     let counted = || {
         let usage = node.replica.read(|view| model::view::key_usage(view, key_id(KEY)));
         usage.expect("read succeeds").all.uses
     };
-    let (batches, spent) = (size("BENCH_BATCHES", 100_u32), || cpu::seconds(&[std::process::id()]));
+    let (batches, spent) =
+        (env_or("BENCH_BATCHES", 100_u32), || cpu::seconds(&[std::process::id()]));
     let (before, began) = (counted(), spent());
     for number in numbers.take(batches as usize) {
-        done(node, encryptions(number, KEY, USES.into(), is_counted)).await;
+        commit_command(node, encryptions(number, KEY, OPERATIONS_PER_BATCH.into(), is_counted))
+            .await;
     }
-    let us = 1e6 * (spent() - began) / f64::from(batches * USES);
-    assert_eq!(counted() - before, u64::from(batches * USES) * u64::from(is_counted));
+    let us = 1e6 * (spent() - began) / f64::from(batches * OPERATIONS_PER_BATCH);
+    assert_eq!(
+        counted() - before,
+        u64::from(batches * OPERATIONS_PER_BATCH) * u64::from(is_counted)
+    );
     us
 }

@@ -15,12 +15,12 @@ use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt;
 use std::time::Duration;
 
-use benches::cluster::{self, create, size};
-use benches::etcd::{self, Etcd};
-use benches::load::{Load, Pace, Round, Target};
-use benches::report::{Row, Spread, load_cpu_us, rate, server_cpu_us, table};
+use benches::cluster::{self, create, env_or};
+use benches::etcd::{self, EtcdCluster};
+use benches::load::{LoadTarget, Pacing, RoundResult, Workload};
+use benches::report::{ResultRow, Spread, load_cpu_us, rate, server_cpu_us, table};
 use benches::scrape;
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use wire::{Bytes64, Ciphertext, Decrypt, Encrypt, ListKeys, Plaintext, SecretBase64};
 
 const OURS: &str = "create, three nodes";
@@ -30,7 +30,7 @@ const ETCD: &str = "etcd put, three nodes";
 const ETCD_SPREAD: &str = "etcd put, three nodes, any asked";
 
 /// How many of the created keys are checked afterwards by encrypting and decrypting.
-const TRIED: usize = 100;
+const SAMPLED_KEYS: usize = 100;
 
 /// The metrics that count Strongroom's fsyncs. For etcd, both log and database fsyncs are counted.
 const OUR_SYNCS: &[&str] = &["strongroom_wal_syncs_total"];
@@ -41,13 +41,13 @@ const ETCD_SYNCS: &[&str] = &[
 
 #[tokio::main]
 async fn main() {
-    let span = Duration::from_secs_f64(size("BENCH_SECONDS", 0.5));
-    let (rounds, connections) = (size("BENCH_ROUNDS", 1), size("BENCH_CONNECTIONS", 64));
-    let bytes = size("BENCH_BYTES", 512);
+    let span = Duration::from_secs_f64(env_or("BENCH_SECONDS", 0.5));
+    let (rounds, connections) = (env_or("BENCH_ROUNDS", 1), env_or("BENCH_CONNECTIONS", 64));
+    let bytes = env_or("BENCH_BYTES", 512);
 
     let hsm = Hsm::from_environment();
-    let plan = Plan { nodes: 3, hsm, ..Plan::default() };
-    let (ours, etcd) = (DevCluster::start(&plan).await, Etcd::start().await);
+    let plan = ClusterOptions { nodes: 3, hsm, ..ClusterOptions::default() };
+    let (ours, etcd) = (DevCluster::start(&plan).await, EtcdCluster::start().await);
     let (leader, etcd_leader) = (ours.leader().await, etcd.leader().expect("the value is present"));
     let device = |folder| fs::metadata(folder).expect("it is there").dev();
     assert_eq!(
@@ -57,13 +57,16 @@ async fn main() {
     );
 
     let (our_target, etcd_target) = (cluster::target(&ours), etcd.target());
-    let creating = |target: Target| {
+    let creating = |target: LoadTarget| {
         let made = target.clone();
-        (target, Box::new(move |prefix: &str| create(&made, prefix)) as Box<dyn Fn(&str) -> Load>)
+        (
+            target,
+            Box::new(move |prefix: &str| create(&made, prefix)) as Box<dyn Fn(&str) -> Workload>,
+        )
     };
-    let putting = |target: Target| {
+    let putting = |target: LoadTarget| {
         let put = move |prefix: &str| etcd::put(prefix, bytes);
-        (target, Box::new(put) as Box<dyn Fn(&str) -> Load>)
+        (target, Box::new(put) as Box<dyn Fn(&str) -> Workload>)
     };
     let subjects = [
         (OURS, creating(our_target.only(leader).http2())),
@@ -73,14 +76,14 @@ async fn main() {
         (OURS_HTTP1, creating(our_target.only(leader))),
     ];
 
-    let mut seen: BTreeMap<&str, Vec<Round>> = BTreeMap::new();
+    let mut seen: BTreeMap<&str, Vec<RoundResult>> = BTreeMap::new();
     let mut syncs: BTreeMap<&str, f64> = BTreeMap::new();
     let before =
         [all_syncs(&cluster::metrics(&ours), OUR_SYNCS), all_syncs(&etcd.metrics(), ETCD_SYNCS)];
     for number in 0..rounds {
         for (at, (subject, (target, load))) in subjects.iter().enumerate() {
             let load = load(&format!("round{number}-{at}"));
-            let round = target.drive(&load, Pace::Closed, connections, span).await;
+            let round = target.drive(&load, Pacing::Closed, connections, span).await;
             eprintln!("round {number}: {subject}: {:.0} requests/s", rate(&round));
             seen.entry(subject).or_default().push(round);
         }
@@ -96,7 +99,7 @@ async fn main() {
 
     let answered = |kind: &str| {
         let rounds = seen.iter().filter(|(subject, _)| subject.starts_with(kind));
-        rounds.flat_map(|(_, rounds)| rounds).map(|round| round.answered).sum::<u64>()
+        rounds.flat_map(|(_, rounds)| rounds).map(|round| round.completed).sum::<u64>()
     };
     let (keys, puts) = (answered("create"), answered("etcd put"));
     check(&ours, leader, keys).await;
@@ -117,23 +120,25 @@ async fn main() {
         );
     }
     println!("FIGURE keys acknowledged, and there afterwards = {keys}");
-    println!("FIGURE keys tried with another leader = {TRIED}, all decrypt");
+    println!("FIGURE keys tried with another leader = {SAMPLED_KEYS}, all decrypt");
 }
 
-fn show(seen: &BTreeMap<&str, Vec<Round>>, subjects: &[&str]) {
-    let rows: Vec<_> = subjects.iter().map(|subject| Row::new(subject, &seen[subject])).collect();
+fn show(seen: &BTreeMap<&str, Vec<RoundResult>>, subjects: &[&str]) {
+    let rows: Vec<_> =
+        subjects.iter().map(|subject| ResultRow::new(subject, &seen[subject])).collect();
     println!("{}", table(&rows));
     println!("{}", serde_json::to_string(&rows).expect("rows are JSON"));
     for row in &rows {
-        let Row { subject, rate, server_cpu_us, load_cpu_us, p50_us, p99_us, .. } = row;
+        let ResultRow { subject, rate, server_cpu_us, load_cpu_us, p50_us, p99_us, .. } = row;
         println!("FIGURE {subject}: requests/s = {}", rate.show(0));
         println!("FIGURE {subject}: server CPU us/request = {}", server_cpu_us.show(1));
         println!("FIGURE {subject}: load CPU us/request = {}", load_cpu_us.show(1));
         println!("FIGURE {subject}: p50, p99 = {p50_us} us, {p99_us} us");
     }
     for (ours, theirs) in [(OURS, ETCD), (OURS_SPREAD, ETCD_SPREAD), (OURS_HTTP1, ETCD)] {
-        let ratio =
-            |of: fn(&Round) -> f64| Spread::of_ratios(&seen[ours], &seen[theirs], of).show(3);
+        let ratio = |of: fn(&RoundResult) -> f64| {
+            Spread::from_ratios(&seen[ours], &seen[theirs], of).show(3)
+        };
         println!("FIGURE {ours}: requests/s, ratio to etcd = {}", ratio(rate));
         println!("FIGURE {ours}: server CPU a request, ratio to etcd = {}", ratio(server_cpu_us));
         println!("FIGURE {ours}: load CPU a request, ratio to etcd = {}", ratio(load_cpu_us));
@@ -149,9 +154,9 @@ async fn check(cluster: &DevCluster, leader: usize, acknowledged: u64) {
         acknowledged,
         "the key count differs from the acknowledged creates"
     );
-    cluster.lead((leader + 1) % 3).await;
+    cluster.make_leader((leader + 1) % 3).await;
     let client = cluster.client();
-    for key in keys.iter().step_by((keys.len() / TRIED).max(1)).take(TRIED) {
+    for key in keys.iter().step_by((keys.len() / SAMPLED_KEYS).max(1)).take(SAMPLED_KEYS) {
         let aad = Bytes64::default;
         let item = Encrypt {
             plaintext: SecretBase64::from(vec![7; 64]),

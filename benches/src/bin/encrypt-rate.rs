@@ -8,11 +8,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use benches::bare::{self, Bare};
-use benches::cluster::{create, size, target};
-use benches::load::{Load, Pace, Round, Target};
-use benches::report::{Row, Spread, rate, server_cpu_us, table};
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
+use benches::bare::{self, BaselineServer};
+use benches::cluster::{create, env_or, target};
+use benches::load::{LoadTarget, Pacing, RoundResult, Workload};
+use benches::report::{ResultRow, Spread, rate, server_cpu_us, table};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use wire::{Bytes64, Ciphertext, CreateKey, Decrypt, Encrypt, Key, Plaintext, SecretBase64};
 
 /// This executable also runs the baseline server, so it uses the same allocator as the real server.
@@ -36,20 +36,20 @@ async fn main() {
         return bare::serve().await;
     }
     let sizes = Sizes {
-        seconds: size("BENCH_SECONDS", 0.5),
-        rounds: size("BENCH_ROUNDS", 1),
-        connections: size("BENCH_CONNECTIONS", 64),
-        bytes: size("BENCH_BYTES", 64),
-        open_rate: size("BENCH_OPEN_RATE", 500),
+        seconds: env_or("BENCH_SECONDS", 0.5),
+        rounds: env_or("BENCH_ROUNDS", 1),
+        connections: env_or("BENCH_CONNECTIONS", 64),
+        bytes: env_or("BENCH_BYTES", 64),
+        open_rate: env_or("BENCH_OPEN_RATE", 500),
     };
-    let bare = Bare::start(SERVE);
+    let bare = BaselineServer::start(SERVE);
     let one = DevCluster::start(&plan(1)).await;
     let three = DevCluster::start(&plan(3)).await;
     let leader = three.leader().await;
     let three_any = target(&three);
     let three_leader = three_any.only(leader);
     let subjects = [
-        ("bare", Target::new(vec![bare.address], vec![bare.process()], "", &bare.ca)),
+        ("bare", LoadTarget::new(vec![bare.address], vec![bare.process()], "", &bare.ca)),
         ("one node", target(&one)),
         ("three nodes", three_any),
         ("three nodes, leader asked", three_leader),
@@ -61,25 +61,25 @@ async fn main() {
         // and the baseline needs no key.
         if !matches!(*name, "bare" | "three nodes, leader asked") {
             let key = CreateKey { name: NAME.to_owned(), ..CreateKey::default() };
-            let _: Key = target.ask("/v1/keys", &key).await;
+            let _: Key = target.post_json("/v1/keys", &key).await;
         }
-        let (encrypt, decrypt) = uses(target, sizes.bytes).await;
-        plan.push((format!("encrypt, {name}"), target, encrypt.clone(), Pace::Closed));
-        plan.push((format!("decrypt, {name}"), target, decrypt, Pace::Closed));
-        let open = Pace::Open(sizes.open_rate);
+        let (encrypt, decrypt) = crypto_workloads(target, sizes.bytes).await;
+        plan.push((format!("encrypt, {name}"), target, encrypt.clone(), Pacing::Closed));
+        plan.push((format!("decrypt, {name}"), target, decrypt, Pacing::Closed));
+        let open = Pacing::Open(sizes.open_rate);
         plan.push((format!("encrypt at {}/s, {name}", sizes.open_rate), target, encrypt, open));
     }
     for (name, target) in &subjects[1..3] {
         let load = create(target, "");
-        plan.push((format!("create, {name}"), target, load, Pace::Closed));
+        plan.push((format!("create, {name}"), target, load, Pacing::Closed));
     }
 
-    let mut rounds: BTreeMap<String, Vec<Round>> = BTreeMap::new();
+    let mut rounds: BTreeMap<String, Vec<RoundResult>> = BTreeMap::new();
     for number in 0..sizes.rounds {
         for (subject, target, load, pace) in &plan {
             let load = match load {
-                Load::New(_) => create(target, &format!("round{number}")),
-                Load::Same(_) | Load::Each(_) => load.clone(),
+                Workload::New(_) => create(target, &format!("round{number}")),
+                Workload::Same(_) | Workload::Each(_) => load.clone(),
             };
             let span = Duration::from_secs_f64(sizes.seconds);
             let round = target.drive(&load, *pace, sizes.connections, span).await;
@@ -95,11 +95,11 @@ async fn main() {
     show(&rounds, &plan.iter().map(|(subject, ..)| subject.as_str()).collect::<Vec<_>>());
 }
 
-fn show(rounds: &BTreeMap<String, Vec<Round>>, subjects: &[&str]) {
+fn show(rounds: &BTreeMap<String, Vec<RoundResult>>, subjects: &[&str]) {
     let mut rows: Vec<_> =
-        subjects.iter().map(|subject| Row::new(subject, &rounds[*subject])).collect();
+        subjects.iter().map(|subject| ResultRow::new(subject, &rounds[*subject])).collect();
     // Group the rows by workload, in the order of measurement.
-    let first = |row: &Row| {
+    let first = |row: &ResultRow| {
         let kind = row.subject.split(',').next().map(str::to_owned);
         subjects.iter().position(|subject| subject.split(',').next() == kind.as_deref())
     };
@@ -107,7 +107,7 @@ fn show(rounds: &BTreeMap<String, Vec<Round>>, subjects: &[&str]) {
     println!("{}", table(&rows));
     println!("{}", serde_json::to_string(&rows).expect("rows are JSON"));
     for row in &rows {
-        let Row { subject, rate, server_cpu_us, p50_us, p99_us, .. } = row;
+        let ResultRow { subject, rate, server_cpu_us, p50_us, p99_us, .. } = row;
         println!("FIGURE {subject}: requests/s = {}", rate.show(0));
         println!("FIGURE {subject}: server CPU us/request = {}", server_cpu_us.show(1));
         println!("FIGURE {subject}: p50, p99 = {p50_us} us, {p99_us} us");
@@ -116,16 +116,16 @@ fn show(rounds: &BTreeMap<String, Vec<Round>>, subjects: &[&str]) {
         let under = &rounds[&format!("{kind}, bare")];
         for subject in ["one node", "three nodes", "three nodes, leader asked"] {
             let over = &rounds[&format!("{kind}, {subject}")];
-            let ratio = Spread::of_ratios(over, under, rate).show(3);
+            let ratio = Spread::from_ratios(over, under, rate).show(3);
             println!("FIGURE {kind}, {subject}: requests/s, ratio to bare = {ratio}");
-            let ratio = Spread::of_ratios(under, over, server_cpu_us).show(3);
+            let ratio = Spread::from_ratios(under, over, server_cpu_us).show(3);
             println!("FIGURE {kind}, {subject}: requests a CPU second, ratio to bare = {ratio}");
         }
     }
 }
 
 /// Builds the encrypt and decrypt workloads, after checking one round trip.
-async fn uses(target: &Target, bytes: usize) -> (Load, Load) {
+async fn crypto_workloads(target: &LoadTarget, bytes: usize) -> (Workload, Workload) {
     let (encrypt, decrypt) =
         (format!("/v1/keys/{NAME}/encrypt"), format!("/v1/keys/{NAME}/decrypt"));
     let item = Encrypt {
@@ -133,13 +133,13 @@ async fn uses(target: &Target, bytes: usize) -> (Load, Load) {
         aad: Bytes64::default(),
         ..Encrypt::default()
     };
-    let Ciphertext { ciphertext, .. } = target.ask(&encrypt, &item).await;
+    let Ciphertext { ciphertext, .. } = target.post_json(&encrypt, &item).await;
     let back = Decrypt { ciphertext, aad: Bytes64::default(), ..Decrypt::default() };
-    let Plaintext { plaintext, .. } = target.ask(&decrypt, &back).await;
+    let Plaintext { plaintext, .. } = target.post_json(&decrypt, &back).await;
     plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; bytes], "wrong plaintext"));
-    (Load::same(target, &encrypt, &item), Load::same(target, &decrypt, &back))
+    (Workload::same(target, &encrypt, &item), Workload::same(target, &decrypt, &back))
 }
 
-fn plan(nodes: usize) -> Plan {
-    Plan { nodes, hsm: Hsm::Embedded, ..Plan::default() }
+fn plan(nodes: usize) -> ClusterOptions {
+    ClusterOptions { nodes, hsm: Hsm::Embedded, ..ClusterOptions::default() }
 }

@@ -14,11 +14,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use benches::cluster::size;
+use benches::cluster::env_or;
 use benches::memory::{on_disk, resident};
 use benches::replica::{
-    Meeting, Node, begin_audit, create_key, done, in_time, initialise, now, rotate_key, tick,
-    version,
+    BenchNode, PeerDiscovery, begin_audit, commit_command, create_key, initialise, long_deadline,
+    now, rotate_key, tick, version,
 };
 use benches::report::Spread;
 use hdrhistogram::Histogram;
@@ -43,11 +43,11 @@ type Figures = BTreeMap<String, f64>;
 
 fn main() -> ExitCode {
     let sizes = Sizes {
-        keys: size("LARGE_KEYS", 4_000),
-        rotations: size("LARGE_ROTATIONS", 4_000),
-        rate: size("LARGE_RATE", 500),
-        pairs: size("LARGE_PAIRS", 1),
-        idle: size("LARGE_IDLE_SECONDS", 15),
+        keys: env_or("LARGE_KEYS", 4_000),
+        rotations: env_or("LARGE_ROTATIONS", 4_000),
+        rate: env_or("LARGE_RATE", 500),
+        pairs: env_or("LARGE_PAIRS", 1),
+        idle: env_or("LARGE_IDLE_SECONDS", 15),
     };
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     if let [marker, phase, dir] = &arguments[..]
@@ -70,17 +70,17 @@ fn orchestrate(sizes: &Sizes) -> ExitCode {
         for left in ["n1.card", "n2.card", "digest"] {
             let _ = std::fs::remove_file(dir.join(left));
         }
-        let children: Vec<_> = phases.iter().map(|phase| Child::start(phase, dir)).collect();
+        let children: Vec<_> = phases.iter().map(|phase| PhaseProcess::start(phase, dir)).collect();
         for child in children {
             figures.extend(child.figures());
         }
     }
-    judge(sizes, &figures)
+    check_thresholds(sizes, &figures)
 }
 
-struct Child(std::process::Child);
+struct PhaseProcess(std::process::Child);
 
-impl Child {
+impl PhaseProcess {
     fn start(phase: &str, dir: &Path) -> Self {
         let program = std::env::current_exe().expect("this program");
         let mut command = Command::new(program);
@@ -90,8 +90,8 @@ impl Child {
 
     fn figures(mut self) -> Figures {
         let mut figures = Figures::new();
-        let said = self.0.stdout.take().expect("it is piped");
-        for line in BufReader::new(said).lines().map_while(Result::ok) {
+        let stdout = self.0.stdout.take().expect("it is piped");
+        for line in BufReader::new(stdout).lines().map_while(Result::ok) {
             println!("{line}");
             let figure = line.strip_prefix("FIGURE ").and_then(|rest| rest.split_once(" = "));
             if let Some((name, value)) = figure {
@@ -103,11 +103,11 @@ impl Child {
     }
 }
 
-fn judge(sizes: &Sizes, figures: &Figures) -> ExitCode {
+fn check_thresholds(sizes: &Sizes, figures: &Figures) -> ExitCode {
     let peak = figures.iter().filter(|(name, _)| name.ends_with("_peak_mib"));
     let peak = peak.map(|(_, mib)| *mib).fold(0.0, f64::max);
     figure("peak_mib", peak);
-    let bars = [
+    let thresholds = [
         ("open_seconds", 30.0),
         ("peak_mib", 600.0),
         ("snapshot_build_seconds", 60.0),
@@ -116,7 +116,7 @@ fn judge(sizes: &Sizes, figures: &Figures) -> ExitCode {
         ("disk_to_live_after_rotations", 4.0),
     ];
     let mut missed = 0;
-    for (name, bar) in bars {
+    for (name, bar) in thresholds {
         let value = if name == "peak_mib" { peak } else { figures[name] };
         let verdict = if value <= bar { "holds" } else { "MISSED" };
         println!("{verdict}: {name} = {value:.2}, at most {bar}");
@@ -130,18 +130,18 @@ fn figure(name: &str, value: f64) {
 }
 
 async fn run(phase: &str, dir: &Path, sizes: Sizes) {
-    let meeting = Meeting::at(dir);
+    let discovery = PeerDiscovery::at(dir);
     match phase {
-        "fill" => fill(&meeting, &sizes).await,
-        "open" => open(&meeting, &sizes).await,
-        "pairs" => pairs(&meeting, &sizes).await,
-        "lead" => lead(&meeting, &sizes).await,
-        "learn" => learn(&meeting, dir, &sizes).await,
-        "rotate" => rotate(&meeting, &sizes).await,
+        "fill" => fill(&discovery, &sizes).await,
+        "open" => open(&discovery, &sizes).await,
+        "pairs" => pairs(&discovery, &sizes).await,
+        "lead" => lead(&discovery, &sizes).await,
+        "learn" => learn(&discovery, dir, &sizes).await,
+        "rotate" => rotate(&discovery, &sizes).await,
         other => panic!("there is no phase {other}"),
     }
     let (_, peak) = resident();
-    figure(&format!("{phase}_peak_mib"), whole(peak));
+    figure(&format!("{phase}_peak_mib"), to_f64(peak));
 }
 
 /// Scales down the segment size and snapshot threshold for small runs, so that they roll segments
@@ -164,25 +164,29 @@ fn next(numbers: &AtomicU64) -> u64 {
     numbers.fetch_add(1, Ordering::Relaxed)
 }
 
-async fn reopen(meeting: &Meeting, sizes: &Sizes, phase: u64) -> (Arc<Node>, AtomicU64, Duration) {
-    let (node, took) = Node::start(meeting, 1, adjust(sizes)).await;
-    let deadline = in_time();
+async fn reopen(
+    discovery: &PeerDiscovery,
+    sizes: &Sizes,
+    phase: u64,
+) -> (Arc<BenchNode>, AtomicU64, Duration) {
+    let (node, took) = BenchNode::start(discovery, 1, adjust(sizes)).await;
+    let deadline = long_deadline();
     while node.replica.barrier(deadline).await.is_err() {
         assert!(Instant::now() < deadline, "the replica did not become leader");
         sleep(Duration::from_millis(10)).await;
     }
     let numbers = numbers(phase);
-    done(&node, tick(next(&numbers))).await;
+    commit_command(&node, tick(next(&numbers))).await;
     (Arc::new(node), numbers, took)
 }
 
-async fn close(node: Arc<Node>) {
+async fn close(node: Arc<BenchNode>) {
     Arc::into_inner(node).expect("all writers have finished").stop().await;
 }
 
 /// Commits `count` commands from `WRITERS` concurrent tasks, and returns the elapsed time.
-async fn everyone(
-    node: &Arc<Node>,
+async fn commit_concurrently(
+    node: &Arc<BenchNode>,
     what: &'static str,
     count: u64,
     command: impl Fn(u64) -> model::Command + Send + Sync + 'static,
@@ -196,7 +200,7 @@ async fn everyone(
         let finished = Arc::clone(&finished);
         writers.spawn(async move {
             for number in (writer..count).step_by(usize::try_from(WRITERS).expect("few")) {
-                done(&node, command(number)).await;
+                commit_command(&node, command(number)).await;
                 let finished = finished.fetch_add(1, Ordering::Relaxed) + 1;
                 if finished.is_multiple_of((count / 10).max(1)) {
                     let (resident, _) = resident();
@@ -218,29 +222,29 @@ async fn everyone(
     began.elapsed()
 }
 
-async fn fill(meeting: &Meeting, sizes: &Sizes) {
-    let (node, _) = Node::start(meeting, 1, adjust(sizes)).await;
+async fn fill(discovery: &PeerDiscovery, sizes: &Sizes) {
+    let (node, _) = BenchNode::start(discovery, 1, adjust(sizes)).await;
     node.replica.initialise().await.expect("it is initialised");
     for command in [initialise()].into_iter().chain(begin_audit()) {
-        done(&node, command).await;
+        commit_command(&node, command).await;
     }
     let node = Arc::new(node);
-    let took = everyone(&node, "create", sizes.keys, |key| create_key(key, key)).await;
+    let took = commit_concurrently(&node, "create", sizes.keys, |key| create_key(key, key)).await;
     let status = node.replica.status();
     figure("fill_seconds", took.as_secs_f64());
-    figure("fill_creates_per_second", whole(sizes.keys) / took.as_secs_f64());
-    figure("state_records", whole(status.state_records));
-    figure("state_mib", whole(status.state_bytes) / 1_048_576.0);
+    figure("fill_creates_per_second", to_f64(sizes.keys) / took.as_secs_f64());
+    figure("state_records", to_f64(status.state_records));
+    figure("state_mib", to_f64(status.state_bytes) / 1_048_576.0);
     figure("fill_disk_to_live", disk_to_live(&node));
     close(node).await;
 }
 
-async fn open(meeting: &Meeting, sizes: &Sizes) {
-    let (node, numbers, took) = reopen(meeting, sizes, 1).await;
+async fn open(discovery: &PeerDiscovery, sizes: &Sizes) {
+    let (node, numbers, took) = reopen(discovery, sizes, 1).await;
     figure("open_seconds", took.as_secs_f64());
     let (now_mib, peak_mib) = resident();
-    figure("opened_mib", whole(now_mib));
-    figure("opening_peak_mib", whole(peak_mib));
+    figure("opened_mib", to_f64(now_mib));
+    figure("opening_peak_mib", to_f64(peak_mib));
     let reads = sizes.keys.min(20_000);
     let began = Instant::now();
     for number in 0..reads {
@@ -248,20 +252,20 @@ async fn open(meeting: &Meeting, sizes: &Sizes) {
         let found = node.replica.read(|view| version(view, key));
         assert!(found.is_some(), "the key {key} is gone");
     }
-    figure("read_key_us", began.elapsed().as_secs_f64() * 1e6 / whole(reads));
-    done(&node, create_key(next(&numbers), sizes.keys + next(&numbers))).await;
+    figure("read_key_us", began.elapsed().as_secs_f64() * 1e6 / to_f64(reads));
+    commit_command(&node, create_key(next(&numbers), sizes.keys + next(&numbers))).await;
     let began = Instant::now();
-    node.replica.snapshot(in_time()).await.expect("a snapshot");
+    node.replica.snapshot(long_deadline()).await.expect("a snapshot");
     figure("snapshot_build_seconds", began.elapsed().as_secs_f64());
     let (now_mib, _) = resident();
-    figure("after_snapshot_mib", whole(now_mib));
+    figure("after_snapshot_mib", to_f64(now_mib));
     figure("after_snapshot_disk_to_live", disk_to_live(&node));
     close(node).await;
 }
 
 /// Measures key creation latency at a fixed rate, alternately with and without a snapshot build.
-async fn pairs(meeting: &Meeting, sizes: &Sizes) {
-    let (node, numbers, _) = reopen(meeting, sizes, 2).await;
+async fn pairs(discovery: &PeerDiscovery, sizes: &Sizes) {
+    let (node, numbers, _) = reopen(discovery, sizes, 2).await;
     let numbers = Arc::new(numbers);
     // Warm up the caches, which are cold after startup.
     load(&node, &numbers, sizes.rate, sleep(Duration::from_secs(2))).await;
@@ -270,15 +274,15 @@ async fn pairs(meeting: &Meeting, sizes: &Sizes) {
     let mut seconds = Vec::new();
     for pair in 0..sizes.pairs {
         let began = Instant::now();
-        let building = async { node.replica.snapshot(in_time()).await.expect("a snapshot") };
+        let building = async { node.replica.snapshot(long_deadline()).await.expect("a snapshot") };
         let with = load(&node, &numbers, sizes.rate, building).await;
         let took = began.elapsed().max(Duration::from_secs(1));
         seconds.push(took.as_secs_f64());
         sleep(Duration::from_secs(1)).await;
         let without = load(&node, &numbers, sizes.rate, sleep(took)).await;
         for (side, latency) in [without, with].iter().enumerate() {
-            p50[side].push(whole(latency.value_at_quantile(0.5)));
-            p99[side].push(whole(latency.value_at_quantile(0.99)));
+            p50[side].push(to_f64(latency.value_at_quantile(0.5)));
+            p99[side].push(to_f64(latency.value_at_quantile(0.99)));
         }
         println!(
             "pair {pair}: p99 {} us without, {} us with a snapshot of {:.1} s",
@@ -307,7 +311,7 @@ async fn pairs(meeting: &Meeting, sizes: &Sizes) {
 /// Creates keys at a fixed rate until `end` completes. Returns the latencies in microseconds,
 /// measured from each request's scheduled time.
 async fn load(
-    node: &Arc<Node>,
+    node: &Arc<BenchNode>,
     numbers: &Arc<AtomicU64>,
     rate: u32,
     end: impl Future,
@@ -326,7 +330,7 @@ async fn load(
                     // These key numbers are higher than those created initially, so the names do
                     // not collide.
                     let number = next(&numbers);
-                    done(&node, create_key(number, number)).await;
+                    commit_command(&node, create_key(number, number)).await;
                     due.elapsed()
                 });
             }
@@ -346,28 +350,28 @@ fn record(latency: &mut Histogram<u64>, took: Duration) {
     latency.record(us).expect("it grows by itself");
 }
 
-async fn lead(meeting: &Meeting, sizes: &Sizes) {
-    let (node, numbers, _) = reopen(meeting, sizes, 3).await;
-    meeting.await_node(2).await;
+async fn lead(discovery: &PeerDiscovery, sizes: &Sizes) {
+    let (node, numbers, _) = reopen(discovery, sizes, 3).await;
+    discovery.await_node(2).await;
     let index = node.replica.status().applied_index;
     let began = Instant::now();
     let learner = NodeId(2);
-    node.replica.add_learner(learner, in_time()).await.expect("it is added");
+    node.replica.add_learner(learner, long_deadline()).await.expect("it is added");
     await_match(&node, learner, index).await;
     figure("snapshot_install_seconds", began.elapsed().as_secs_f64());
-    done(&node, tick(next(&numbers))).await;
+    commit_command(&node, tick(next(&numbers))).await;
     let last = node.replica.status().applied_index;
     await_match(&node, learner, last).await;
     let digest = serde_json::to_string(&node.replica.status().state_digest).expect("plain data");
     std::fs::write(node.dir.with_file_name("digest"), digest).expect("write succeeds");
     sleep(Duration::from_secs(1)).await;
-    node.replica.remove(learner, in_time()).await.expect("it is removed");
+    node.replica.remove(learner, long_deadline()).await.expect("it is removed");
     close(node).await;
 }
 
 /// Waits until the leader knows that a member has everything up to `index`.
-async fn await_match(leader: &Node, member: NodeId, index: u64) {
-    let deadline = in_time();
+async fn await_match(leader: &BenchNode, member: NodeId, index: u64) {
+    let deadline = long_deadline();
     let matched = || leader.replica.status().replication.and_then(|all| all.get(&member).copied());
     while matched() < Some(index) {
         assert!(Instant::now() < deadline, "the learner did not catch up");
@@ -375,10 +379,10 @@ async fn await_match(leader: &Node, member: NodeId, index: u64) {
     }
 }
 
-async fn learn(meeting: &Meeting, dir: &Path, sizes: &Sizes) {
-    let (node, _) = Node::start(meeting, 2, adjust(sizes)).await;
-    meeting.await_node(1).await;
-    let deadline = in_time();
+async fn learn(discovery: &PeerDiscovery, dir: &Path, sizes: &Sizes) {
+    let (node, _) = BenchNode::start(discovery, 2, adjust(sizes)).await;
+    discovery.await_node(1).await;
+    let deadline = long_deadline();
     loop {
         let ours = serde_json::to_string(&node.replica.status().state_digest).expect("plain data");
         if std::fs::read_to_string(dir.join("digest")).is_ok_and(|digest| digest == ours) {
@@ -391,20 +395,20 @@ async fn learn(meeting: &Meeting, dir: &Path, sizes: &Sizes) {
     node.stop().await;
 }
 
-async fn rotate(meeting: &Meeting, sizes: &Sizes) {
-    let (node, numbers, _) = reopen(meeting, sizes, 4).await;
+async fn rotate(discovery: &PeerDiscovery, sizes: &Sizes) {
+    let (node, numbers, _) = reopen(discovery, sizes, 4).await;
     let keys = sizes.keys;
     // Stride through the keys, so that no key is rotated by two writers at once. One of them would
     // be rejected.
     let stride = (7919..8000).find(|stride| !keys.is_multiple_of(*stride));
     let stride = stride.expect("there are many numbers");
-    let took = everyone(&node, "rotate", sizes.rotations, move |number| {
+    let took = commit_concurrently(&node, "rotate", sizes.rotations, move |number| {
         let from = u32::try_from(number / keys + 1).expect("few rounds");
         rotate_key(next(&numbers), number.wrapping_mul(stride) % keys, from)
     })
     .await;
     figure("rotate_seconds", took.as_secs_f64());
-    figure("rotations_per_second", whole(sizes.rotations) / took.as_secs_f64());
+    figure("rotations_per_second", to_f64(sizes.rotations) / took.as_secs_f64());
     figure("disk_to_live_at_the_end", disk_to_live(&node));
     let idle = Instant::now();
     let mut small_after = None;
@@ -432,11 +436,11 @@ async fn rotate(meeting: &Meeting, sizes: &Sizes) {
     close(node).await;
 }
 
-fn disk_to_live(node: &Node) -> f64 {
-    whole(on_disk(&node.dir)) / whole(node.replica.status().state_bytes)
+fn disk_to_live(node: &BenchNode) -> f64 {
+    to_f64(on_disk(&node.dir)) / to_f64(node.replica.status().state_bytes)
 }
 
 #[expect(clippy::cast_precision_loss, reason = "what is counted here is far below 2^52")]
-fn whole(count: u64) -> f64 {
+fn to_f64(count: u64) -> f64 {
     count as f64
 }

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use benches::cluster::size;
+use benches::cluster::env_or;
 use benches::report::Spread;
-use benches::token::{Blob, Subject, ask, ask_rate, open, put_kek, seal};
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
-use chaos_tests::joining_node::Home;
-use crypto::{Sealed, SecretBytes};
-use hsm::{KekId, Rewrap};
+use benches::token::{BenchToken, WrappedBlob, open, put_kek, run_phase, run_rate_phase, seal};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
+use chaos_tests::joining_node::NodeFiles;
+use crypto::{GcmCiphertext, SecretBytes};
+use hsm::{KekId, RewrapRequest};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use wire::{CreateKey, KekState, Patch, SettingsPatch};
@@ -23,34 +23,34 @@ use wire::{CreateKey, KekState, Patch, SettingsPatch};
 /// A node's default number of HSM worker threads.
 const WORKERS: usize = 4;
 /// Wrapped keys per rewrap call, chosen so that the HSM is the only bottleneck.
-const CHUNK: usize = 64;
-const LANES: usize = 8;
+const KEYS_PER_CALL: usize = 64;
+const CONCURRENT_CALLS: usize = 8;
 const OLD: KekId = KekId([1; 16]);
 const NEW: KekId = KekId([2; 16]);
-const PATIENCE: Duration = Duration::from_mins(10);
+const ROTATION_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[tokio::main]
 async fn main() {
-    let (keys, rounds) = (size("REWRAP_KEYS", 2_000), size("REWRAP_ROUNDS", 1));
-    if let Some((turn, token)) = Subject::asked() {
-        match turn.as_str() {
+    let (keys, rounds) = (env_or("REWRAP_KEYS", 2_000), env_or("REWRAP_ROUNDS", 1));
+    if let Some((phase, token)) = BenchToken::from_args() {
+        match phase.as_str() {
             "prepare" => prepare(&token).await,
-            "raw" => println!("{}", raw(&token, keys).await),
+            "raw" => println!("{}", measure_raw(&token, keys).await),
             other => panic!("unknown phase {other}"),
         }
         return;
     }
     for (word, kind) in [("embedded", Hsm::Embedded), ("SoftHSM", Hsm::SoftHsm)] {
-        let plan = Plan { nodes: 1, hsm: kind, ..Plan::default() };
+        let plan = ClusterOptions { nodes: 1, hsm: kind, ..ClusterOptions::default() };
         let cluster = DevCluster::start(&plan).await;
         create(&cluster, keys).await;
         let off = SettingsPatch { rewrap_rate: Patch::Set(0), ..SettingsPatch::default() };
         cluster.client().update_settings(&off).await.expect("the limit is off");
-        let home = Home::make(&cluster.folder().join("raw"), "raw", kind);
-        ask(&home, "prepare");
+        let home = NodeFiles::create(&cluster.folder().join("raw"), "raw", kind);
+        run_phase(&home, "prepare");
         let (mut raws, mut ours) = (Vec::new(), Vec::new());
         for round in 1..=rounds {
-            raws.push(ask_rate(&home, "raw"));
+            raws.push(run_rate_phase(&home, "raw"));
             ours.push(rotate(&cluster).await);
             println!(
                 "{word}, round {round} of {rounds}: raw {:.0}/s, re-wrapped {:.0}/s",
@@ -58,7 +58,7 @@ async fn main() {
                 ours[round - 1]
             );
         }
-        raws.push(ask_rate(&home, "raw"));
+        raws.push(run_rate_phase(&home, "raw"));
         let [raw, ours] = [raws, ours].map(|rates| Spread::of(rates).median);
         println!("FIGURE {word}: decrypt and encrypt, raw = {raw:.0}/s");
         println!("FIGURE {word}: re-wrapped = {ours:.0}/s");
@@ -98,18 +98,18 @@ async fn rotate(cluster: &DevCluster) -> f64 {
     let client = cluster.client();
     let before = client.cluster().await.expect("the node responds").kek.epoch;
     client.rotate_kek().await.expect("a rotation begins");
-    let give_up = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + ROTATION_TIMEOUT;
     let mut first = None;
     loop {
         let kek = client.cluster().await.expect("the node responds").kek;
         let now = Instant::now();
-        assert!(now < give_up, "the rewrap timed out: {kek:?}");
+        assert!(now < deadline, "the rewrap timed out: {kek:?}");
         if kek.epoch > before && kek.rewrapped > 0 {
             let (began, had) = *first.get_or_insert((now, kek.rewrapped));
             if kek.rewrapped == kek.total {
                 let moved = kek.total - had;
                 assert!(moved * 2 > kek.total, "too few keys to measure a rate: {}", kek.total);
-                settle(cluster).await;
+                await_retirement(cluster).await;
                 return float(moved) / (now - began).as_secs_f64();
             }
         }
@@ -118,8 +118,8 @@ async fn rotate(cluster: &DevCluster) -> f64 {
 }
 
 /// Waits until the old KEK is retired, so that the cleanup does not affect the next measurement.
-async fn settle(cluster: &DevCluster) {
-    let give_up = Instant::now() + PATIENCE;
+async fn await_retirement(cluster: &DevCluster) {
+    let deadline = Instant::now() + ROTATION_TIMEOUT;
     loop {
         let outgoing = cluster.status().await.kek.outgoing;
         let over =
@@ -127,14 +127,14 @@ async fn settle(cluster: &DevCluster) {
         if over {
             return;
         }
-        assert!(Instant::now() < give_up, "the old KEK was not retired in time: {outgoing:?}");
+        assert!(Instant::now() < deadline, "the old KEK was not retired in time: {outgoing:?}");
         sleep(Duration::from_millis(20)).await;
     }
 }
 
 /// Creates two KEKs, and saves a typical wrapped key (32 bytes, with 120 bytes of AAD) for the
 /// baseline process.
-async fn prepare(token: &Subject) {
+async fn prepare(token: &BenchToken) {
     let slot = token.slot(1).await;
     for kek in [OLD, NEW] {
         put_kek(&slot, kek).await;
@@ -142,13 +142,13 @@ async fn prepare(token: &Subject) {
     let (key, aad) = (SecretBytes::from_zeroizing(vec![9; 32].into()), vec![7; 120]);
     let sealed = slot.wrap(OLD, key, aad.clone()).await.expect("it is wrapped");
     slot.close().await;
-    token.leave("blob", &Blob { sealed: sealed.to_bytes(), aad });
+    token.save("blob", &WrappedBlob { sealed: sealed.to_bytes(), aad });
 }
 
 /// Returns how many keys per second the HSM alone can decrypt and re-encrypt.
-async fn raw(token: &Subject, keys: usize) -> f64 {
-    let blob: Blob = token.find("blob");
-    let Some(bare) = token.log_in(WORKERS) else { return by_the_slot(token, blob, keys).await };
+async fn measure_raw(token: &BenchToken, keys: usize) -> f64 {
+    let blob: WrappedBlob = token.load("blob");
+    let Some(bare) = token.log_in(WORKERS) else { return embedded_rate(token, blob, keys).await };
     let (old, new) = (bare.kek(OLD), bare.kek(NEW));
     let numbers: Vec<u64> = (0..keys as u64).collect();
     bare.rate(&numbers, |session, number| {
@@ -157,23 +157,27 @@ async fn raw(token: &Subject, keys: usize) -> f64 {
     })
 }
 
-async fn by_the_slot(token: &Subject, Blob { sealed, aad }: Blob, keys: usize) -> f64 {
+async fn embedded_rate(
+    token: &BenchToken,
+    WrappedBlob { sealed, aad }: WrappedBlob,
+    keys: usize,
+) -> f64 {
     let slot = token.slot(WORKERS).await;
-    let sealed = Sealed::of_length(32, &sealed).expect("a blob");
-    let blobs = vec![Rewrap { sealed, aad: aad.clone(), aad_after: aad }; CHUNK];
-    let calls = keys.div_ceil(CHUNK);
+    let sealed = GcmCiphertext::from_bytes(32, &sealed).expect("a blob");
+    let blobs = vec![RewrapRequest { sealed, aad: aad.clone(), aad_after: aad }; KEYS_PER_CALL];
+    let calls = keys.div_ceil(KEYS_PER_CALL);
     let (began, next) = (Instant::now(), Arc::new(AtomicUsize::new(0)));
-    let mut lanes = JoinSet::new();
-    for _ in 0..LANES {
+    let mut tasks = JoinSet::new();
+    for _ in 0..CONCURRENT_CALLS {
         let (slot, blobs, next) = (slot.clone(), blobs.clone(), Arc::clone(&next));
-        lanes.spawn(async move {
+        tasks.spawn(async move {
             while next.fetch_add(1, Ordering::Relaxed) < calls {
                 slot.rewrap(OLD, NEW, blobs.clone()).await.expect("the token works");
             }
         });
     }
-    lanes.join_all().await;
-    let rate = float((calls * CHUNK) as u64) / began.elapsed().as_secs_f64();
+    tasks.join_all().await;
+    let rate = float((calls * KEYS_PER_CALL) as u64) / began.elapsed().as_secs_f64();
     slot.close().await;
     rate
 }

@@ -8,17 +8,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-use benches::cluster::size;
+use benches::cluster::env_or;
 use benches::report::Spread;
-use benches::token::{Blob, Subject, ask, ask_rate, open, put_kek};
+use benches::token::{BenchToken, WrappedBlob, open, put_kek, run_phase, run_rate_phase};
 use chaos_tests::dev_cluster::Hsm;
-use chaos_tests::joining_node::Home;
+use chaos_tests::joining_node::NodeFiles;
 use crypto::SecretBytes;
 use crypto::wrapped;
-use model::{EpochState, KekEpoch, Traits, Wrapped};
+use model::{EpochState, KekEpoch, KeyTraits, WrappedMaterial};
 use model_types::{Algorithm, Epoch, KekId, KeyId, Lineage, NodeId, Purpose, Time, Version};
 use tokio::task::JoinSet;
-use wrapping::Bound;
+use wrapping::KeyBinding;
 
 const KEK: KekId = KekId([7; 16]);
 /// The number of concurrent unwrap requests.
@@ -26,28 +26,28 @@ const CALLERS: usize = 64;
 
 #[tokio::main]
 async fn main() {
-    let keys = size("UNWRAP_KEYS", 2_000);
-    let workers = usize::try_from(size("UNWRAP_WORKERS", 4)).expect("few");
-    if let Some((turn, token)) = Subject::asked() {
-        match turn.as_str() {
+    let keys = env_or("UNWRAP_KEYS", 2_000);
+    let workers = usize::try_from(env_or("UNWRAP_WORKERS", 4)).expect("few");
+    if let Some((phase, token)) = BenchToken::from_args() {
+        match phase.as_str() {
             "prepare" => prepare(&token, keys).await,
-            "raw" => raw(&token, workers),
-            "custody" => ours(&token, workers).await,
+            "raw" => measure_raw(&token, workers),
+            "custody" => measure_unwrap(&token, workers).await,
             other => panic!("unknown phase {other}"),
         }
         return;
     }
     let folder = tempfile::tempdir().expect("a folder");
-    let home = Home::make(folder.path(), "raw", Hsm::SoftHsm);
-    ask(&home, "prepare");
+    let home = NodeFiles::create(folder.path(), "raw", Hsm::SoftHsm);
+    run_phase(&home, "prepare");
     let (mut raws, mut ours, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
-    for round in 1..=size("UNWRAP_ROUNDS", 1) {
-        let raw = ask_rate(&home, "raw");
-        let custody = ask_rate(&home, "custody");
-        println!("round {round}: raw {raw:.0}/s, key service {custody:.0}/s");
+    for round in 1..=env_or("UNWRAP_ROUNDS", 1) {
+        let raw = run_rate_phase(&home, "raw");
+        let service_rate = run_rate_phase(&home, "custody");
+        println!("round {round}: raw {raw:.0}/s, key service {service_rate:.0}/s");
         raws.push(raw);
-        ours.push(custody);
-        ratios.push(custody / raw);
+        ours.push(service_rate);
+        ratios.push(service_rate / raw);
     }
     let ratio = Spread::of(ratios.into_iter());
     println!("FIGURE keys = {keys}");
@@ -58,20 +58,20 @@ async fn main() {
     println!("FIGURE of raw = {median:.2} ({min:.2} to {max:.2})");
 }
 
-fn bound(key: usize) -> Bound {
+fn bound(key: usize) -> KeyBinding {
     let mut id = [0; 16];
     id[..8].copy_from_slice(&(key as u64).to_be_bytes());
-    Bound {
+    KeyBinding {
         lineage: Lineage([1; 16]),
         key: KeyId(id),
         version: Version::FIRST,
         algorithm: Algorithm::Aes256Gcm,
         purpose: Purpose::EncryptDecrypt,
-        traits: Traits::default(),
+        traits: KeyTraits::default(),
     }
 }
 
-async fn prepare(token: &Subject, keys: u64) {
+async fn prepare(token: &BenchToken, keys: u64) {
     let slot = token.slot(4).await;
     let epoch = KekEpoch {
         epoch: Epoch(1),
@@ -88,29 +88,30 @@ async fn prepare(token: &Subject, keys: u64) {
     for key in 0..usize::try_from(keys).expect("few") {
         let secret = SecretBytes::random(32).expect("randomness");
         let one = wrapping::wrap(&slot, &epoch, &bound(key), secret).await.expect("wrapped");
-        let place = bound(key).place(32);
+        let place = bound(key).aad_fields(32);
         let parsed = wrapped::parse(&one.blob, &place).expect("as it was made");
         let aad = wrapped::aad(parsed.suite, parsed.kek, &place);
-        blobs.push(Blob { sealed: parsed.sealed.to_bytes(), aad });
+        blobs.push(WrappedBlob { sealed: parsed.sealed.to_bytes(), aad });
         kept.push(one.blob);
     }
     slot.close().await;
-    token.leave("wrapped", &kept);
-    token.leave("blobs", &blobs);
+    token.save("wrapped", &kept);
+    token.save("blobs", &blobs);
 }
 
-fn raw(token: &Subject, workers: usize) {
-    let blobs: Vec<Blob> = token.find("blobs");
+fn measure_raw(token: &BenchToken, workers: usize) {
+    let blobs: Vec<WrappedBlob> = token.load("blobs");
     let token = token.log_in(workers).expect("a PKCS#11 token");
     let kek = token.kek(hsm::KekId(KEK.0));
     println!("{}", token.rate(&blobs, |session, blob| drop(open(session, kek, blob))));
 }
 
-async fn ours(token: &Subject, workers: usize) {
+async fn measure_unwrap(token: &BenchToken, workers: usize) {
     let slot = token.slot(workers).await;
-    let wrapped: Vec<Vec<u8>> = token.find("wrapped");
-    let wrapped: Arc<Vec<Wrapped>> =
-        Arc::new(wrapped.into_iter().map(|blob| Wrapped { epoch: Epoch(1), blob }).collect());
+    let wrapped: Vec<Vec<u8>> = token.load("wrapped");
+    let wrapped: Arc<Vec<WrappedMaterial>> = Arc::new(
+        wrapped.into_iter().map(|blob| WrappedMaterial { epoch: Epoch(1), blob }).collect(),
+    );
     let next = Arc::new(AtomicUsize::new(0));
     let began = Instant::now();
     let mut callers = JoinSet::new();

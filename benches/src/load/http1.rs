@@ -11,33 +11,34 @@ use super::request::Request;
 
 pub(super) struct Connection {
     stream: TlsStream<TcpStream>,
-    answer: Vec<u8>,
-    expects_refusals: bool,
+    response: Vec<u8>,
+    expects_401: bool,
 }
 
 impl Connection {
-    pub(super) fn new(stream: TlsStream<TcpStream>, expects_refusals: bool) -> Self {
-        Self { stream, expects_refusals, answer: Vec::with_capacity(16 * 1024) }
+    pub(super) fn new(stream: TlsStream<TcpStream>, expects_401: bool) -> Self {
+        Self { stream, expects_401, response: Vec::with_capacity(16 * 1024) }
     }
 
     pub(super) async fn exchange(&mut self, request: &Request) -> Vec<u8> {
         self.stream.write_all(&bytes(request)).await.expect("the connection is kept alive");
         self.stream.flush().await.expect("the connection is kept alive");
-        self.answer.clear();
+        self.response.clear();
         let body = loop {
-            let read = self.stream.read_buf(&mut self.answer).await;
+            let read = self.stream.read_buf(&mut self.response).await;
             assert!(read.expect("the connection is kept alive") > 0, "it ended the connection");
-            if let Some(body) = body(&self.answer).filter(|body| self.answer.len() >= body.end) {
+            if let Some(body) = body(&self.response).filter(|body| self.response.len() >= body.end)
+            {
                 break body;
             }
         };
-        let good = self.answer.starts_with(if self.expects_refusals {
+        let good = self.response.starts_with(if self.expects_401 {
             b"HTTP/1.1 401"
         } else {
             b"HTTP/1.1 20"
         });
-        assert!(good, "unexpected response: {}", String::from_utf8_lossy(&self.answer));
-        self.answer[body].to_vec()
+        assert!(good, "unexpected response: {}", String::from_utf8_lossy(&self.response));
+        self.response[body].to_vec()
     }
 }
 
@@ -55,10 +56,10 @@ fn bytes(request: &Request) -> Vec<u8> {
 }
 
 /// Returns the byte range of the response body, or `None` until all headers have arrived.
-fn body(answer: &[u8]) -> Option<Range<usize>> {
+fn body(response: &[u8]) -> Option<Range<usize>> {
     const LENGTH: &[u8] = b"\r\ncontent-length: ";
-    let start = find(answer, b"\r\n\r\n")? + 4;
-    let head = &answer[..start];
+    let start = find(response, b"\r\n\r\n")? + 4;
+    let head = &response[..start];
     let digits = head.get(find(head, LENGTH)? + LENGTH.len()..)?;
     let length = digits.iter().take_while(|digit| digit.is_ascii_digit());
     let length = length.fold(0, |length, digit| length * 10 + usize::from(digit - b'0'));
@@ -74,7 +75,7 @@ mod tests {
     use super::body;
 
     #[test]
-    fn the_end_of_an_answer_is_known_from_its_head() {
+    fn body_range_is_parsed_from_headers() {
         assert_eq!(body(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n"), None);
         assert_eq!(body(b"HTTP/1.1 200 OK\r\ncontent-length: 12\r\nx: y\r\n\r\n{"), Some(45..57));
     }

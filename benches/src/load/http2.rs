@@ -28,8 +28,8 @@ impl Connection {
             builder = builder.header(*name, value);
         }
         let request = builder.body(Full::new(body.clone())).expect("the parts are good");
-        let answer = self.0.send_request(request).await.expect("the connection is kept alive");
-        let (head, body) = answer.into_parts();
+        let response = self.0.send_request(request).await.expect("the connection is kept alive");
+        let (head, body) = response.into_parts();
         let body = body.collect().await.expect("the connection is kept alive");
         let trailers = body.trailers().cloned().unwrap_or_default();
         let body = body.to_bytes().to_vec();

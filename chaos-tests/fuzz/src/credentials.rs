@@ -43,7 +43,7 @@ fn patterns() -> GroupPatterns {
     [("*a*i*".into(), "matched".into())].into()
 }
 
-fn is_sound(identity: &Identity) {
+fn assert_valid_identity(identity: &Identity) {
     assert!((identity.valid_from..identity.valid_until).contains(&NOW));
     assert!(identity.groups.len() <= GROUPS_MAX && identity.groups.is_sorted_by(|a, b| a < b));
     for name in identity.groups.iter().chain([&identity.subject]) {
@@ -63,7 +63,7 @@ pub(crate) fn jwt(bytes: &[u8]) -> bool {
         mfa_amr: ["otp".into()].into(),
         mfa_acr: ["gold".into()].into(),
     };
-    let twin = |text: &[u8]| Jwt::parse(text).ok()?.twin();
+    let twin = |text: &[u8]| Jwt::parse(text).ok()?.malleated();
     let verify = |text: &[u8]| {
         Jwt::parse(text)?.verify(&rules, &JwtOptions::default(), &KEYS, &patterns(), NOW)
     };
@@ -75,8 +75,8 @@ pub(crate) fn jwt(bytes: &[u8]) -> bool {
     let signed = [br#"{"alg":"EdDSA"}"#, bytes].map(|it| URL_SAFE_NO_PAD.encode(it)).join(".");
     let anew = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(SIGNER.sign(signed.as_bytes())));
     let accepted = [shown, verify(anew.as_bytes())].into_iter().flatten().inspect(|(it, _)| {
-        is_sound(it);
-        identity::service_account(it.clone()).iter().for_each(is_sound);
+        assert_valid_identity(it);
+        identity::service_account(it.clone()).iter().for_each(assert_valid_identity);
     });
     accepted.count() > 0
 }
@@ -89,17 +89,19 @@ pub(crate) fn jwks(bytes: &[u8]) -> bool {
     }
     !keys.is_empty()
         | identity::jwks_uri(bytes, ISSUER).is_ok()
-        | identity::reviewed(bytes, &audiences(), &patterns(), NOW).inspect(is_sound).is_ok()
+        | identity::parse_review_response(bytes, &audiences(), &patterns(), NOW)
+            .inspect(assert_valid_identity)
+            .is_ok()
 }
 
 /// Verifies the input as a chain of concatenated DER certificates, once for each certificate field
 /// that can supply the subject.
 pub(crate) fn client_chain(bytes: &[u8]) -> bool {
-    let shown = certificates(bytes);
+    let shown = split_certificates(bytes);
     let _ = identity::check_root(&shown[0]);
-    let twin = identity::certificate_twin(&shown[0]);
+    let twin = identity::malleated_certificate(&shown[0]);
     let with_leaf = |leaf| [&[leaf], &shown[1..]].concat();
-    let (twin, anew) = (twin.map(with_leaf), signed_anew(&shown[0]).map(with_leaf));
+    let (twin, anew) = (twin.map(with_leaf), re_sign(&shown[0]).map(with_leaf));
 
     let sources = SubjectSource::ALL.iter().map(|source| (*source, None));
     let accepted =
@@ -108,7 +110,9 @@ pub(crate) fn client_chain(bytes: &[u8]) -> bool {
             let rules =
                 CertificateRules { roots: ROOTS.map(Vec::from).into(), subject_from, trust_domain };
             let verify = |chain: &[Vec<u8>]| {
-                identity::verify_chain(chain, &rules, &patterns(), NOW).ok().inspect(is_sound)
+                identity::verify_chain(chain, &rules, &patterns(), NOW)
+                    .ok()
+                    .inspect(assert_valid_identity)
             };
             let identity = verify(&shown);
             if let (Some(twin), Some(_)) = (&twin, &identity) {
@@ -121,7 +125,7 @@ pub(crate) fn client_chain(bytes: &[u8]) -> bool {
 
 /// Splits concatenated DER certificates by their two-byte length fields. The remainder becomes the
 /// last certificate, so the result is never empty.
-fn certificates(mut bytes: &[u8]) -> Vec<Vec<u8>> {
+fn split_certificates(mut bytes: &[u8]) -> Vec<Vec<u8>> {
     let mut chain = Vec::new();
     while let [_, 0x82, high, low, ..] = *bytes
         && let length = 4 + usize::from(u16::from_be_bytes([high, low]))
@@ -136,7 +140,7 @@ fn certificates(mut bytes: &[u8]) -> Vec<Vec<u8>> {
 
 /// Re-signs an Ed25519 certificate, assuming this layout: a 4-byte header, the signed part, 10
 /// bytes of framing and a 64-byte signature.
-fn signed_anew(leaf: &[u8]) -> Option<Vec<u8>> {
+fn re_sign(leaf: &[u8]) -> Option<Vec<u8>> {
     let (before, _) = leaf.split_last_chunk::<64>()?;
     let (signed, _) = before.get(4..)?.split_last_chunk::<10>()?;
     Some([before, SIGNER.sign(signed).as_ref()].concat())

@@ -1,7 +1,7 @@
 //! Fuzz targets for the key and certificate formats that users can import.
 
 use crypto::SecretBytes;
-use crypto::key::{Key, PublicKey, Signed, file, spki_of_pem};
+use crypto::key::{Key, PublicKey, SigningInput, file, spki_from_pem};
 use crypto::sign::OperatorKey;
 use crypto::x509::{self, Chain, Subject};
 use model_types::{Algorithm, Encoding, KeyFormat};
@@ -10,21 +10,22 @@ pub(crate) fn secret(bytes: &[u8]) -> SecretBytes {
     SecretBytes::from_zeroizing(bytes.to_vec().into())
 }
 
-fn pairs() -> impl Iterator<Item = Algorithm> {
+fn asymmetric_algorithms() -> impl Iterator<Item = Algorithm> {
     Algorithm::ALL.iter().copied().filter(|algorithm| algorithm.has_public_key())
 }
 
 /// Parses the input as a DER private key of each algorithm, and as a DER certificate chain.
 pub(crate) fn der(bytes: &[u8]) -> bool {
     let material = secret(bytes);
-    let keys = pairs().filter_map(|algorithm| Key::import(algorithm, &material).ok());
+    let keys =
+        asymmetric_algorithms().filter_map(|algorithm| Key::import(algorithm, &material).ok());
     let keys = keys.inspect(|key| {
         key.public().expect("an imported key can be used");
         let exported = key.export(KeyFormat::Pkcs8).expect("and exported");
         let again = Key::import(key.algorithm(), &exported).expect("and imported again");
         assert!(again.stored().ct_eq(key.stored()));
     });
-    (keys.count() > 0) | Chain::parse_der(bytes).inspect(survives_pem).is_ok()
+    (keys.count() > 0) | Chain::parse_der(bytes).inspect(assert_pem_round_trip).is_ok()
 }
 
 /// Parses the input as a PEM file, in any supported text encoding.
@@ -33,9 +34,9 @@ pub(crate) fn pem(bytes: &[u8]) -> bool {
     let Ok(text) = files::text(bytes.to_vec().into()) else { return is_known };
     is_known
         | files::pem::public_key(&text).is_ok()
-        | spki_of_pem(&text).is_some()
+        | spki_from_pem(&text).is_some()
         | OperatorKey::from_pem(&text).is_ok()
-        | Chain::parse_pem(&text).inspect(survives_pem).is_ok()
+        | Chain::parse_pem(&text).inspect(assert_pem_round_trip).is_ok()
 }
 
 /// Parses the input as an OpenSSH, DER, JWK or age key. A key that converts must also be
@@ -54,22 +55,23 @@ pub(crate) fn key_file(bytes: &[u8]) -> bool {
     true
 }
 
-fn survives_pem(chain: &Chain) {
+fn assert_pem_round_trip(chain: &Chain) {
     assert_eq!(&Chain::parse_pem(&chain.pem()).expect("it was written here"), chain);
 }
 
 /// Parses the input as a `SubjectPublicKeyInfo` and runs every public-key operation on it, because
 /// the key bytes are only parsed on use.
 pub(crate) fn public_key(bytes: &[u8]) -> bool {
-    let keys = pairs().filter_map(|it| Some((it, PublicKey::from_spki(it, bytes)?)));
+    let keys =
+        asymmetric_algorithms().filter_map(|it| Some((it, PublicKey::from_spki(it, bytes)?)));
     let keys = keys.inspect(|(algorithm, key)| {
-        assert_eq!(spki_of_pem(&key.pem()).as_deref(), Some(bytes), "DER has one form");
+        assert_eq!(spki_from_pem(&key.pem()).as_deref(), Some(bytes), "DER has one form");
         assert!(key.jwk().contains_key("kty"));
         for scheme in algorithm.signing_schemes() {
             for encoding in Encoding::ALL {
                 // Reuse the key bytes as a signature. Ignore the result, because it may verify for
                 // a weak key.
-                let _ = key.verify(*scheme, Signed::Message(b""), b"", *encoding, key.raw());
+                let _ = key.verify(*scheme, SigningInput::Message(b""), b"", *encoding, key.raw());
             }
         }
         for scheme in algorithm.wrapping_schemes() {

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use crypto::key::Key;
 use crypto::stream::{self, StreamHeader};
-use crypto::wrapped::{self, Place, Wrapped};
+use crypto::wrapped::{self, ParsedBlob, WrapContext};
 use crypto::{Header, seal};
 use model_types::{Algorithm, Scheme};
 
@@ -31,10 +31,10 @@ pub(crate) fn ciphertext(mut bytes: &[u8]) -> bool {
 pub(crate) fn wrapped_blob(bytes: &[u8]) -> bool {
     let Ok((blob, length, _public_key)) = wrapped::split(bytes) else { return false };
     let (lineage, key, version, purpose, algorithm, flags) = Default::default();
-    let place = Place { lineage, key, version, purpose, algorithm, length, flags };
+    let place = WrapContext { lineage, key, version, purpose, algorithm, length, flags };
     let parsed = wrapped::parse(blob, &place);
     assert_eq!(wrapped::kek_of(bytes).ok(), parsed.as_ref().ok().map(|it| it.kek));
-    let Ok(Wrapped { suite, kek, sealed }) = parsed else { return false };
+    let Ok(ParsedBlob { suite, kek, sealed }) = parsed else { return false };
     assert_eq!(wrapped::assemble(suite, kek, &sealed).as_deref(), Ok(blob));
     true
 }

@@ -6,15 +6,15 @@ use std::fmt::Debug;
 use crypto::admission::{GrantFile, OperatorsFile};
 use crypto::kit::KitShare;
 use crypto::note::Verifier;
-use crypto::signed::Signed;
-use merkle_log::proof::Inclusion;
-use merkle_log::{Checkpoint, Leaf, Stamp, Tile, bundle};
+use crypto::signed::SignedStatement;
+use merkle_log::proof::InclusionProof;
+use merkle_log::{Checkpoint, Leaf, LeafHeader, Tile, bundle};
 use model::Command;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trust::{
-    GrantStatement, KitStatement, NamesStatement, OperatorsLink, OperatorsStatement,
-    SettingsStatement, Statement, Voucher,
+    GrantStatement, KitStatement, MemberStatement, NamesStatement, OperatorsLink,
+    OperatorsStatement, SettingsStatement, Voucher,
 };
 
 /// Parses the input as the payload of a Raft log entry.
@@ -28,17 +28,17 @@ pub(crate) fn command(bytes: &[u8]) -> bool {
 pub(crate) fn leaf(bytes: &[u8]) -> bool {
     let read = |bytes: &[u8]| {
         let Ok(leaf) = Leaf::parse(bytes) else { return false };
-        assert_eq!(Stamp::of(bytes).as_ref(), Ok(&leaf.stamp));
+        assert_eq!(LeafHeader::parse(bytes).as_ref(), Ok(&leaf.stamp));
         serde_json::to_vec(&wire::AuditEntry::of(0, bytes, leaf, false)).expect("it can be shown");
         true
     };
     let text = String::from_utf8_lossy(bytes);
-    let proof = Inclusion::parse(&text).inspect(|proof| {
-        assert_eq!(Inclusion::parse(&proof.to_text()).as_ref(), Some(proof));
+    let proof = InclusionProof::parse(&text).inspect(|proof| {
+        assert_eq!(InclusionProof::parse(&proof.to_text()).as_ref(), Some(proof));
         drop(Checkpoint::parse(&proof.note).and_then(|it| proof.frontier(it.size)));
     });
     read(bytes)
-        | (bundle::is_whole(bytes) && !bytes.is_empty() && bundle::leaves(bytes).all(read))
+        | (bundle::is_complete(bytes) && !bytes.is_empty() && bundle::leaves(bytes).all(read))
         | proof.is_some()
         | Checkpoint::parse(&text).is_some()
         | Tile::parse(&text).is_some()
@@ -53,7 +53,7 @@ pub(crate) fn share(bytes: &[u8]) -> bool {
         let Ok(share) = KitShare::parse(text) else { return false };
         let again = KitShare::parse(&share.to_text()).expect("it was written here");
         assert_eq!((again.label(), again.index()), (share.label(), share.index()));
-        drop(crypto::kit::KitPrivate::combine(&[share]));
+        drop(crypto::kit::KitPrivateKey::combine(&[share]));
         true
     };
     let text = String::from_utf8_lossy(bytes);
@@ -69,12 +69,14 @@ pub(crate) fn share(bytes: &[u8]) -> bool {
 
 /// Parses the input as each kind of operator-signed statement, in binary and text form.
 pub(crate) fn statement(bytes: &[u8]) -> bool {
-    fn stored<T: Debug + DeserializeOwned + PartialEq + Serialize>(bytes: &[u8]) -> bool {
+    fn binary_round_trip<T: Debug + DeserializeOwned + PartialEq + Serialize>(
+        bytes: &[u8],
+    ) -> bool {
         let Ok(read) = trust::decode::<T>(bytes) else { return false };
         assert_eq!(trust::decode(&trust::encode(&read)), Ok(read));
         true
     }
-    fn typed<T: Debug + PartialEq, E: Debug>(
+    fn text_round_trip<T: Debug + PartialEq, E: Debug>(
         bytes: &[u8],
         parse: fn(&str) -> Result<T, E>,
         write: fn(&T) -> String,
@@ -83,15 +85,15 @@ pub(crate) fn statement(bytes: &[u8]) -> bool {
         assert_eq!(parse(&write(&read)).expect("it was written here"), read);
         true
     }
-    stored::<Statement>(bytes)
-        | stored::<KitStatement>(bytes)
-        | stored::<GrantStatement>(bytes)
-        | stored::<Voucher>(bytes)
-        | stored::<OperatorsStatement>(bytes)
-        | stored::<OperatorsLink>(bytes)
-        | stored::<SettingsStatement>(bytes)
-        | stored::<NamesStatement>(bytes)
-        | typed(bytes, Signed::parse, Signed::to_text)
-        | typed(bytes, OperatorsFile::parse, OperatorsFile::to_text)
-        | typed(bytes, GrantFile::parse, GrantFile::to_text)
+    binary_round_trip::<MemberStatement>(bytes)
+        | binary_round_trip::<KitStatement>(bytes)
+        | binary_round_trip::<GrantStatement>(bytes)
+        | binary_round_trip::<Voucher>(bytes)
+        | binary_round_trip::<OperatorsStatement>(bytes)
+        | binary_round_trip::<OperatorsLink>(bytes)
+        | binary_round_trip::<SettingsStatement>(bytes)
+        | binary_round_trip::<NamesStatement>(bytes)
+        | text_round_trip(bytes, SignedStatement::parse, SignedStatement::to_text)
+        | text_round_trip(bytes, OperatorsFile::parse, OperatorsFile::to_text)
+        | text_round_trip(bytes, GrantFile::parse, GrantFile::to_text)
 }

@@ -76,7 +76,7 @@ pub(crate) fn request(bytes: &[u8]) -> bool {
 }
 
 fn one<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> bool {
-    parse::<T>(bytes).inspect(is_stable).is_ok()
+    parse::<T>(bytes).inspect(assert_round_trip).is_ok()
 }
 
 fn many<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> bool {
@@ -85,11 +85,11 @@ fn many<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> bool {
         Ok(Input::Batch { batch }) => batch,
         Err(_) => return false,
     };
-    items.iter().flatten().inspect(|item| is_stable(*item)).count() > 0
+    items.iter().flatten().inspect(|item| assert_round_trip(*item)).count() > 0
 }
 
 /// Asserts that a parsed request body survives a JSON round trip.
-fn is_stable<T: DeserializeOwned + Serialize>(read: &T) {
+fn assert_round_trip<T: DeserializeOwned + Serialize>(read: &T) {
     let written = |value: &T| serde_json::to_string(value).expect("it can be written");
     let again = parse::<T>(written(read).as_bytes()).expect("and read again");
     assert_eq!(written(&again), written(read));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crc32c::{crc32c, crc32c_append};
 use wal::fault::FaultFiles;
-use wal::{Files, Identity, Log, Options};
+use wal::{Files, Log, LogOwner, Options};
 
 const SEGMENT_BYTES: usize = 4096;
 const SLOT_BYTES: usize = 4096;
@@ -70,7 +70,7 @@ fn opens(slot: &[u8], segment: &[u8]) -> bool {
     let options = Options {
         segment_bytes: SEGMENT_BYTES as u64,
         files: Arc::new(files),
-        ..Options::new(Identity { cluster: [7; 16], node: 1 })
+        ..Options::new(LogOwner { cluster: [7; 16], node: 1 })
     };
     let Ok((log, recovered)) = Log::open(dir, options) else { return false };
     let entries = log.read(..).expect("its entries can be read");

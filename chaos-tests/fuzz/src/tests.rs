@@ -7,7 +7,7 @@ use wal::fault::Random;
 
 use crate::TARGETS;
 
-const CHANGES: usize = 500;
+const MUTATIONS: usize = 500;
 
 /// Returns the sorted file names in `seeds/<folder>`.
 fn names(folder: &str) -> Vec<String> {
@@ -34,12 +34,12 @@ fn each_target_accepts_its_good_seeds_and_refuses_the_others() {
 }
 
 #[test]
-fn changed_seeds_break_no_parser() {
+fn mutated_seeds_do_not_panic() {
     for (target, read) in TARGETS {
         let seeds: Vec<_> = names(target).iter().map(|name| seed(target, name)).collect();
         let mut random = Random(17);
         let mut below = |bound: usize| usize::try_from(random.below(bound as u64)).unwrap();
-        let changed = seeds.iter().cycle().take(CHANGES).map(|seed| {
+        let changed = seeds.iter().cycle().take(MUTATIONS).map(|seed| {
             let (mut bytes, at) = (seed.clone(), below(seed.len()));
             match below(4) {
                 0 => bytes.truncate(at),

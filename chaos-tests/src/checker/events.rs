@@ -92,7 +92,7 @@ impl Events {
     }
 
     /// Reinserts the call and return events that the last `lift` removed.
-    pub(super) fn put_back(&mut self, entry: usize) {
+    pub(super) fn unlift(&mut self, entry: usize) {
         for event in [self.r#return[entry], self.call[entry]] {
             let (before, after) = (self.previous[event], self.next[event]);
             self.next[before] = event;

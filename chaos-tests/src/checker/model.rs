@@ -1,17 +1,17 @@
 //! The sequential specification of one key, against which histories are checked.
 
-use crate::history::{Action, Answer, Outcome, Phase};
+use crate::history::{Action, ObservedResponse, Outcome, Phase};
 
 /// The state of a key that clients can observe.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
-pub(super) struct Model {
+pub(super) struct KeyModel {
     phase: Phase,
     latest: u32,
     /// Sorted, without duplicates.
     disabled_versions: Vec<u32>,
 }
 
-impl Model {
+impl KeyModel {
     pub(super) const ABSENT: Self =
         Self { phase: Phase::Absent, latest: 0, disabled_versions: Vec::new() };
 
@@ -27,7 +27,7 @@ impl Model {
             None => None,
             Some(Outcome::Ok(answer)) => Some(answer),
             Some(Outcome::Refused(code)) => {
-                return if self.refuses(action, code) { vec![self.clone()] } else { Vec::new() };
+                return if self.may_reject(action, code) { vec![self.clone()] } else { Vec::new() };
             }
             Some(Outcome::Unknown) => unreachable!("unknown outcomes are passed as None"),
         };
@@ -51,12 +51,12 @@ impl Model {
             Action::CancelDestruction if self.phase == DestructionScheduled => {
                 after.push(Self { phase: Disabled, ..self.clone() });
             }
-            Action::EnableVersion(version) if self.has(version) && self.lives() => {
+            Action::EnableVersion(version) if self.has_version(version) && self.is_live() => {
                 let mut key = self.clone();
                 key.disabled_versions.retain(|disabled| *disabled != version);
                 after.push(key);
             }
-            Action::DisableVersion(version) if self.has(version) && self.lives() => {
+            Action::DisableVersion(version) if self.has_version(version) && self.is_live() => {
                 let mut key = self.clone();
                 if let Err(place) = key.disabled_versions.binary_search(&version) {
                     key.disabled_versions.insert(place, version);
@@ -64,13 +64,13 @@ impl Model {
                 after.push(key);
             }
             Action::Encrypt => {
-                let used = Answer::Used { version: self.latest };
+                let used = ObservedResponse::Used { version: self.latest };
                 if self.permits(self.latest) && answer == Some(&used) {
                     return vec![self.clone()];
                 }
             }
             Action::Decrypt(version) => {
-                if self.permits(version) && answer == Some(&Answer::Used { version }) {
+                if self.permits(version) && answer == Some(&ObservedResponse::Used { version }) {
                     return vec![self.clone()];
                 }
             }
@@ -92,20 +92,22 @@ impl Model {
             | Action::Describe => {}
         }
         after.retain(|key| match answer {
-            None | Some(Answer::Done) => true,
-            Some(Answer::Key { phase, primary }) => key.phase == *phase && key.latest == *primary,
-            Some(Answer::Used { .. } | Answer::Wrong(_)) => false,
+            None | Some(ObservedResponse::Done) => true,
+            Some(ObservedResponse::Key { phase, primary }) => {
+                key.phase == *phase && key.latest == *primary
+            }
+            Some(ObservedResponse::Used { .. } | ObservedResponse::Wrong(_)) => false,
         });
         after
     }
 
     /// Whether `action` may fail with error `code` in this state.
-    fn refuses(&self, action: Action, code: &str) -> bool {
+    fn may_reject(&self, action: Action, code: &str) -> bool {
         use Phase::{Absent, DestructionScheduled, Enabled};
         match (code, action) {
             ("already_exists", Action::Create) => self.phase != Absent,
             ("not_found", Action::EnableVersion(version) | Action::DisableVersion(version)) => {
-                !self.has(version)
+                !self.has_version(version)
             }
             ("not_found" | "wrong_state", Action::Create) => false,
             ("not_found", _) => self.phase == Absent,
@@ -115,7 +117,7 @@ impl Model {
             ("wrong_state", Action::CancelDestruction) => {
                 self.exists() && self.phase != DestructionScheduled
             }
-            ("wrong_state", _) => self.exists() && !self.lives(),
+            ("wrong_state", _) => self.exists() && !self.is_live(),
             // Any other error, such as failing to decrypt a valid ciphertext, is a violation.
             _ => false,
         }
@@ -126,17 +128,17 @@ impl Model {
     }
 
     /// Whether the key exists and is neither destroyed nor scheduled for destruction.
-    fn lives(&self) -> bool {
+    fn is_live(&self) -> bool {
         matches!(self.phase, Phase::Enabled | Phase::Disabled)
     }
 
-    fn has(&self, version: u32) -> bool {
+    fn has_version(&self, version: u32) -> bool {
         self.exists() && (1..=self.latest).contains(&version)
     }
 
     fn permits(&self, version: u32) -> bool {
         self.phase == Phase::Enabled
-            && self.has(version)
+            && self.has_version(version)
             && !self.disabled_versions.contains(&version)
     }
 }

@@ -1,12 +1,12 @@
-//! The search for an order of one key's operations that [`Model`] allows.
+//! The search for an order of one key's operations that [`KeyModel`] allows.
 
 use std::collections::HashSet;
 use std::time::{Duration, Instant};
 
 use super::events::Events;
-use super::model::Model;
+use super::model::KeyModel;
 use super::verdict::Verdict;
-use crate::history::{Answer, Nanos, Operation, Outcome, Phase};
+use crate::history::{Nanos, ObservedResponse, Operation, Outcome, Phase};
 
 /// An operation that takes part in the search.
 #[derive(Debug)]
@@ -26,9 +26,9 @@ pub(super) struct Search<'a> {
     events: Events,
     placed: Vec<u64>,
     known_left: usize,
-    state: Model,
+    state: KeyModel,
     frames: Vec<Frame>,
-    seen: HashSet<(Vec<u64>, Model)>,
+    seen: HashSet<(Vec<u64>, KeyModel)>,
     best: (usize, usize),
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Search<'a> {
 #[derive(Debug)]
 enum Frame {
     Read(usize),
-    Write { entry: usize, before: Model, successor: usize },
+    Write { entry: usize, before: KeyModel, successor: usize },
 }
 
 impl<'a> Search<'a> {
@@ -50,7 +50,7 @@ impl<'a> Search<'a> {
             ),
             placed: vec![0; entries.len().div_ceil(64)],
             known_left: entries.iter().filter(|entry| entry.known).count(),
-            state: Model::ABSENT,
+            state: KeyModel::ABSENT,
             frames: Vec::new(),
             seen: HashSet::new(),
             best: (0, 0),
@@ -63,19 +63,19 @@ impl<'a> Search<'a> {
         self.place_reads();
         // The search cursor: the next event to try as a write, and the index of the resulting state
         // to try.
-        let mut place = (self.events.first(), 0);
+        let mut cursor = (self.events.first(), 0);
         let mut steps = 0_u32;
         while self.known_left > 0 {
             steps = steps.wrapping_add(1);
             if steps.is_multiple_of(256) && start.elapsed() > limit {
                 return Verdict::Inconclusive;
             }
-            if self.place_write(place) {
+            if self.place_write(cursor) {
                 self.place_reads();
-                place = (self.events.first(), 0);
+                cursor = (self.events.first(), 0);
                 continue;
             }
-            let Some(next) = self.take_back() else {
+            let Some(next) = self.backtrack() else {
                 let (placed, stuck) = self.best;
                 return Verdict::Violation {
                     placed,
@@ -83,7 +83,7 @@ impl<'a> Search<'a> {
                     stuck_at: Box::new(self.entries[stuck].operation.clone()),
                 };
             };
-            place = next;
+            cursor = next;
         }
         Verdict::Linearizable
     }
@@ -144,7 +144,7 @@ impl<'a> Search<'a> {
     }
 
     /// Backtracks to just before the last write, and returns where to resume the search.
-    fn take_back(&mut self) -> Option<(usize, usize)> {
+    fn backtrack(&mut self) -> Option<(usize, usize)> {
         loop {
             let (entry, resume) = match self.frames.pop()? {
                 Frame::Read(entry) => (entry, None),
@@ -154,7 +154,7 @@ impl<'a> Search<'a> {
                 }
             };
             self.mark(entry, false);
-            self.events.put_back(entry);
+            self.events.unlift(entry);
             self.known_left += usize::from(self.entries[entry].known);
             if resume.is_some() {
                 return resume;
@@ -162,7 +162,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    fn successors(&self, entry: usize) -> Vec<Model> {
+    fn successors(&self, entry: usize) -> Vec<KeyModel> {
         let Entry { operation, known, .. } = &self.entries[entry];
         self.state.step(operation.action, known.then_some(&operation.outcome))
     }
@@ -195,7 +195,7 @@ impl<'a> Entry<'a> {
             }),
             // Destruction has no request of its own, so a read that observes it is treated as the
             // write.
-            Outcome::Ok(Answer::Key { phase: Phase::Destroyed, .. }) => {
+            Outcome::Ok(ObservedResponse::Key { phase: Phase::Destroyed, .. }) => {
                 Some(Self { operation, returned: operation.returned, known: true, pure: false })
             }
             Outcome::Ok(_) => {

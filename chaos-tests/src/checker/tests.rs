@@ -4,18 +4,18 @@
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::history::{Action, Answer, Nanos, Outcome, Phase};
+use crate::history::{Action, Nanos, ObservedResponse, Outcome, Phase};
 use crate::random::Random;
 use crate::revocation;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
 fn ok(phase: Phase, primary: u32) -> Outcome {
-    Outcome::Ok(Answer::Key { phase, primary })
+    Outcome::Ok(ObservedResponse::Key { phase, primary })
 }
 
 fn used(version: u32) -> Outcome {
-    Outcome::Ok(Answer::Used { version })
+    Outcome::Ok(ObservedResponse::Used { version })
 }
 
 fn refused(code: &str) -> Outcome {
@@ -23,7 +23,7 @@ fn refused(code: &str) -> Outcome {
 }
 
 /// Builds a single-key history from `(called, returned, action, outcome)` tuples.
-fn story(lines: &[(Nanos, Nanos, Action, Outcome)]) -> History {
+fn history_of(lines: &[(Nanos, Nanos, Action, Outcome)]) -> History {
     let operation = |(called, returned, action, outcome): &(Nanos, Nanos, Action, Outcome)| {
         let (called, returned, outcome) = (*called, *returned, outcome.clone());
         Operation {
@@ -47,17 +47,17 @@ fn is_legal(history: &History) -> bool {
 }
 
 #[test]
-fn a_legal_life_passes() {
+fn a_legal_key_lifecycle_passes() {
     use Action::*;
     use Phase::*;
-    assert!(is_legal(&story(&[
+    assert!(is_legal(&history_of(&[
         (0, 1, Describe, refused("not_found")),
         (2, 3, Create, ok(Enabled, 1)),
         (4, 5, Create, refused("already_exists")),
         (6, 7, Encrypt, used(1)),
         (8, 9, Rotate, ok(Enabled, 2)),
         (10, 11, Decrypt(1), used(1)),
-        (12, 13, DisableVersion(1), Outcome::Ok(Answer::Done)),
+        (12, 13, DisableVersion(1), Outcome::Ok(ObservedResponse::Done)),
         (14, 15, Decrypt(1), refused("wrong_state")),
         (16, 17, Encrypt, used(2)),
         (18, 19, Disable, ok(Disabled, 2)),
@@ -79,7 +79,7 @@ fn an_unknown_change_may_have_happened_or_not_or_late() {
     for (seen_at_once, seen_later) in
         [(Enabled, Enabled), (Disabled, Disabled), (Enabled, Disabled)]
     {
-        assert!(is_legal(&story(&[
+        assert!(is_legal(&history_of(&[
             (0, 1, Create, ok(Enabled, 1)),
             (2, 3, Disable, Outcome::Unknown),
             (4, 5, Describe, ok(seen_at_once, 1)),
@@ -94,7 +94,7 @@ fn planted_violations_are_caught() {
     use Phase::*;
     let create = (0, 1, Create, ok(Enabled, 1));
     let disable = (2, 3, Disable, ok(Disabled, 1));
-    let stories = [
+    let cases = [
         ("a lost key", vec![create.clone(), (2, 3, Describe, refused("not_found"))]),
         ("a stale read", vec![create.clone(), disable.clone(), (4, 5, Describe, ok(Enabled, 1))]),
         ("a stale use", vec![create.clone(), disable.clone(), (4, 5, Decrypt(1), used(1))]),
@@ -126,7 +126,10 @@ fn planted_violations_are_caught() {
         ),
         (
             "other bytes than were encrypted",
-            vec![create.clone(), (2, 3, Decrypt(1), Outcome::Ok(Answer::Wrong("bytes".into())))],
+            vec![
+                create.clone(),
+                (2, 3, Decrypt(1), Outcome::Ok(ObservedResponse::Wrong("bytes".into()))),
+            ],
         ),
         (
             "a destroyed key that lives again",
@@ -147,18 +150,18 @@ fn planted_violations_are_caught() {
             ],
         ),
     ];
-    for (name, lines) in stories {
-        assert!(!is_legal(&story(&lines)), "{name} was not caught");
+    for (name, lines) in cases {
+        assert!(!is_legal(&history_of(&lines)), "{name} was not caught");
     }
 }
 
 #[test]
-fn the_revocation_rule_bites_and_excuses() {
+fn revocation_checker_flags_only_unexplained_operations() {
     use Action::*;
     use Phase::*;
     let disable = (2, 3, Disable, ok(Disabled, 1));
     let after = (4, 9, Decrypt(1), used(1));
-    let stale = |lines: &[_]| revocation::check(&story(lines)).stale.len();
+    let stale = |lines: &[_]| revocation::check(&history_of(lines)).stale.len();
     assert_eq!(stale(&[disable.clone(), after.clone()]), 1);
     // A decrypt that starts before the disable is acknowledged is concurrent and may succeed.
     assert_eq!(stale(&[disable.clone(), (3, 9, Decrypt(1), used(1))]), 0);
@@ -179,7 +182,7 @@ fn the_revocation_rule_bites_and_excuses() {
 }
 
 #[test]
-fn legal_histories_of_many_clients_pass_both_judges() {
+fn legal_concurrent_histories_pass_both_checkers() {
     for seed in 0..200 {
         let history = Simulation::new(seed).run(16, 200);
         let judgement = check(&history, LIMIT);
@@ -226,7 +229,7 @@ fn a_search_that_is_too_long_is_inconclusive() {
     lines.extend((0..40).map(|_| (2, 100, Action::Rotate, Outcome::Unknown)));
     lines.extend((0..20).map(|_| (2, 100, Action::Disable, Outcome::Unknown)));
     lines.push((101, 102, Action::Describe, ok(Phase::Enabled, 99)));
-    let judgement = check(&story(&lines), Duration::ZERO);
+    let judgement = check(&history_of(&lines), Duration::ZERO);
     assert_eq!((judgement.inconclusive.len(), judgement.violations.len()), (1, 0));
 }
 
@@ -339,7 +342,7 @@ impl Simulation {
                 } else {
                     self.disabled.insert(version);
                 }
-                return Outcome::Ok(Answer::Done);
+                return Outcome::Ok(ObservedResponse::Done);
             }
             Action::Rotate if self.phase == Phase::Enabled => self.latest += 1,
             Action::Enable if alive => self.phase = Phase::Enabled,

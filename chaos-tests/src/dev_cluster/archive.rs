@@ -12,13 +12,13 @@ const ROOT: &str = "@ROOT@";
 /// An archived cluster and the options needed to resume it. The ports must match, because they are
 /// stored in the cluster's state.
 #[derive(Clone, Debug)]
-pub struct Stored {
+pub struct ClusterArchive {
     pub archive: PathBuf,
     pub nodes: usize,
     pub base_port: u16,
 }
 
-impl Stored {
+impl ClusterArchive {
     /// Unpacks the archive into `data` in this folder.
     pub fn unpack(&self, folder: &Path) -> PathBuf {
         let data = folder.join("data");

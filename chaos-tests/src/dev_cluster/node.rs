@@ -12,8 +12,8 @@ use wire::NodeId;
 
 use super::process::signal;
 
-const END_MAX: Duration = Duration::from_mins(1);
-pub(super) const POLL: Duration = Duration::from_millis(20);
+const EXIT_TIMEOUT: Duration = Duration::from_mins(1);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct NodeDescription {
@@ -85,7 +85,7 @@ impl Node {
     }
 
     /// Wraps a node process that the test spawned itself.
-    pub(crate) fn run_by_story(described: NodeDescription, child: Child) -> Self {
+    pub(crate) fn from_child(described: NodeDescription, child: Child) -> Self {
         Self { child: Some(child), ..Self::new(described) }
     }
 
@@ -100,12 +100,12 @@ impl Node {
     }
 
     /// Whether the process id still belongs to this node.
-    pub(super) fn is_that_process(&self) -> bool {
+    pub(super) fn owns_process_id(&self) -> bool {
         let line = fs::read(format!("/proc/{}/cmdline", self.process_id)).unwrap_or_default();
         String::from_utf8_lossy(&line).contains(&*self.config.to_string_lossy())
     }
 
-    pub(super) fn runs(&mut self) -> bool {
+    pub(super) fn is_running(&mut self) -> bool {
         match &mut self.child {
             Some(child) => matches!(child.try_wait(), Ok(None)),
             None => !self.is_gone(),
@@ -122,19 +122,19 @@ impl Node {
             return of("Threads:\t") == Some("1");
         }
         let line = fs::read(format!("/proc/{}/cmdline", self.process_id)).unwrap_or_default();
-        !line.is_empty() && !self.is_that_process()
+        !line.is_empty() && !self.owns_process_id()
     }
 
-    pub(super) async fn await_end(&mut self) {
+    pub(super) async fn await_exit(&mut self) {
         assert!(!self.alive, "{} was not killed", self.name);
         if let Some(mut child) = self.child.take() {
             child.wait().expect("a child can be awaited");
             return;
         }
-        let give_up = Instant::now() + END_MAX;
+        let give_up = Instant::now() + EXIT_TIMEOUT;
         while !self.is_gone() {
             assert!(Instant::now() < give_up, "{} does not end", self.name);
-            sleep(POLL).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -4,13 +4,13 @@ use wire::Minting;
 
 /// The size and configuration of a test cluster.
 #[derive(Clone, Debug)]
-pub struct Plan {
+pub struct ClusterOptions {
     pub nodes: usize,
     pub hsm: Hsm,
     /// The availability zone of each node, or empty for no zones.
     pub zones: &'static [&'static str],
     /// Whether traffic between nodes goes through the fault-injecting proxy.
-    pub wire: Wire,
+    pub network: PeerNetwork,
     /// The number of leaves per audit log segment.
     pub segment_leaves: usize,
     pub minting: Minting,
@@ -25,11 +25,11 @@ pub enum Hsm {
 
 /// How the test nodes connect to each other.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Wire {
+pub enum PeerNetwork {
     Direct,
     Proxied,
     /// Traffic between nodes goes through the proxy, which also records it.
-    Taped,
+    Recorded,
 }
 
 impl Hsm {
@@ -42,7 +42,7 @@ impl Hsm {
         }
     }
 
-    pub(super) fn word(self) -> &'static str {
+    pub(super) fn as_str(self) -> &'static str {
         match self {
             Self::Embedded => "embedded",
             Self::SoftHsm => "softhsm",
@@ -50,13 +50,13 @@ impl Hsm {
     }
 }
 
-impl Default for Plan {
+impl Default for ClusterOptions {
     fn default() -> Self {
         Self {
             nodes: 3,
             hsm: Hsm::from_environment(),
             zones: &[],
-            wire: Wire::Direct,
+            network: PeerNetwork::Direct,
             segment_leaves: 1 << 16,
             minting: Minting::Open,
         }

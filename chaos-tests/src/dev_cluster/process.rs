@@ -19,7 +19,7 @@ pub(crate) fn spawn(command: &mut Command, log: &Path) -> Child {
     command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"))
 }
 
-pub(super) fn show_end(log: &Path) {
+pub(super) fn print_log_tail(log: &Path) {
     let text = fs::read_to_string(log).unwrap_or_default();
     let lines: Vec<_> = text.lines().collect();
     println!("the end of {}:", log.display());

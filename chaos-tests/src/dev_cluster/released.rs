@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-use super::{DevCluster, Hsm, POLL, Ports, START_MAX, Stored, spawn};
+use super::{ClusterArchive, DevCluster, Hsm, POLL_INTERVAL, Ports, START_TIMEOUT, spawn};
 use crate::requirements::tool;
 
 /// An earlier Strongroom release. `xtask/src/released.rs` builds its binary.
@@ -37,26 +37,28 @@ impl Release {
 
 /// Options for a three-node cluster that runs a binary other than the one under test.
 #[derive(Clone, Copy, Debug)]
-pub struct Start<'a> {
+pub struct ReleaseOptions<'a> {
     pub program: &'a Path,
     pub hsm: Hsm,
     /// The cluster's first port. `None` picks a free block.
     pub base_port: Option<u16>,
 }
 
-impl<'a> Start<'a> {
-    pub fn of(program: &'a Path) -> Self {
+impl<'a> ReleaseOptions<'a> {
+    pub fn new(program: &'a Path) -> Self {
         Self { program, hsm: Hsm::Embedded, base_port: None }
     }
 }
 
 impl DevCluster {
     /// Starts three nodes of this program instead of the one under test.
-    pub async fn start_of(Start { program, hsm, base_port }: &Start<'_>) -> Self {
+    pub async fn start_release(
+        ReleaseOptions { program, hsm, base_port }: &ReleaseOptions<'_>,
+    ) -> Self {
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
         let ports = Ports::reserve();
         let base_port = base_port.unwrap_or(ports.base);
-        let mut cluster = Self::run(program, folder, 3, base_port, *hsm).keeping(ports);
+        let mut cluster = Self::run(program, folder, 3, base_port, *hsm).with_ports(ports);
         cluster.read_description(&cluster.data().join("cluster.json")).await;
         for node in 0..cluster.nodes.len() {
             cluster.await_serving(node).await;
@@ -66,7 +68,7 @@ impl DevCluster {
 
     /// Resumes an archived cluster with `strongroom dev`. The nodes in `without` have their
     /// configuration moved aside, and stay down until [`DevCluster::bring_back`].
-    pub async fn reopen(program: &Path, stored: &Stored, without: &[usize]) -> Self {
+    pub async fn reopen(program: &Path, stored: &ClusterArchive, without: &[usize]) -> Self {
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
         let data = stored.unpack(folder.path());
         let of_node = |node: &usize| data.join(format!("n{}/config.toml", node + 1));
@@ -79,13 +81,16 @@ impl DevCluster {
         let written = || fs::metadata(&description).and_then(|file| file.modified());
         let before = written().expect("it marks a whole cluster");
         let mut cluster = Self::run(program, folder, stored.nodes, stored.base_port, hsm);
-        let give_up = Instant::now() + START_MAX;
+        let give_up = Instant::now() + START_TIMEOUT;
         // Wait for `cluster.json` to be rewritten, because the archived copy has stale process ids.
         while written().is_ok_and(|now: SystemTime| now == before) {
             let ended = cluster.dev.try_wait().expect("a child can be asked");
             assert!(ended.is_none(), "`strongroom dev` ended with {ended:?}");
-            assert!(Instant::now() < give_up, "the cluster is not resumed within {START_MAX:?}");
-            sleep(POLL).await;
+            assert!(
+                Instant::now() < give_up,
+                "the cluster is not resumed within {START_TIMEOUT:?}"
+            );
+            sleep(POLL_INTERVAL).await;
         }
         cluster.read_description(&description).await;
         for node in 0..cluster.nodes.len() {
@@ -119,14 +124,14 @@ impl DevCluster {
         let mut command = Command::new(program);
         command.arg("dev").arg("--data-dir").arg(folder.path().join("data"));
         command.args(["--nodes", &nodes.to_string(), "--base-port", &base_port.to_string()]);
-        command.args(["--hsm", hsm.word()]);
+        command.args(["--hsm", hsm.as_str()]);
         let dev = spawn(&mut command, &folder.path().join("dev.log"));
         Self {
             ca: PathBuf::new(),
             token: String::new(),
             operator_key: PathBuf::new(),
             nodes: Vec::new(),
-            wire: None,
+            proxy: None,
             ports: None,
             binary: program.to_path_buf(),
             dev,

@@ -7,34 +7,34 @@ use std::fs;
 use std::path::PathBuf;
 
 use super::archive::pack;
-use super::{DevCluster, Hsm, Plan, Ports, Stored, Wire, binary};
+use super::{ClusterArchive, ClusterOptions, DevCluster, Hsm, PeerNetwork, Ports, binary};
 
 impl DevCluster {
     /// Starts a cluster without keys, which may be a copy of one that another test has bootstrapped.
-    pub async fn start(plan: &Plan) -> Self {
+    pub async fn start(plan: &ClusterOptions) -> Self {
         let ports = Ports::reserve();
         match archive_for(plan, &ports) {
             Some(archive) => start_copy(plan, ports, archive).await,
-            None => Self::bootstrap_on(plan, &ports).await.keeping(ports),
+            None => Self::bootstrap_on(plan, &ports).await.with_ports(ports),
         }
     }
 }
 
 /// Returns the path of the cached cluster template for these options, or `None` if they are too
 /// unusual to be worth caching.
-fn archive_for(plan: &Plan, ports: &Ports) -> Option<PathBuf> {
+fn archive_for(plan: &ClusterOptions, ports: &Ports) -> Option<PathBuf> {
     let folder = PathBuf::from(std::env::var_os("CHAOS_TEMPLATES")?);
-    let Plan { nodes, hsm, zones, wire, segment_leaves, minting } = plan;
+    let ClusterOptions { nodes, hsm, zones, network: wire, segment_leaves, minting } = plan;
     let is_common = *hsm == Hsm::Embedded
         && zones.is_empty()
-        && *wire == Wire::Direct
-        && *segment_leaves == Plan::default().segment_leaves;
+        && *wire == PeerNetwork::Direct
+        && *segment_leaves == ClusterOptions::default().segment_leaves;
     is_common.then(|| folder.join(format!("{nodes}-{minting}-{}.tar", ports.base)))
 }
 
 /// Starts a cluster from the template archive, creating the archive if needed. Each archive belongs
 /// to one port block, so reserving `ports` excludes concurrent writers.
-async fn start_copy(plan: &Plan, ports: Ports, archive: PathBuf) -> DevCluster {
+async fn start_copy(plan: &ClusterOptions, ports: Ports, archive: PathBuf) -> DevCluster {
     if !archive.exists() {
         let mut original = DevCluster::bootstrap_on(plan, &ports).await;
         original.await_caught_up().await;
@@ -44,9 +44,9 @@ async fn start_copy(plan: &Plan, ports: Ports, archive: PathBuf) -> DevCluster {
         pack(&original.data(), &partial);
         fs::rename(partial, &archive).expect("renamed");
     }
-    let stored = Stored { archive, nodes: plan.nodes, base_port: ports.base };
-    let cluster = DevCluster::reopen(&binary(), &stored, &[]).await.keeping(ports);
+    let stored = ClusterArchive { archive, nodes: plan.nodes, base_port: ports.base };
+    let cluster = DevCluster::reopen(&binary(), &stored, &[]).await.with_ports(ports);
     // Make node 0 the leader, as it is in a freshly bootstrapped cluster.
-    cluster.lead(0).await;
+    cluster.make_leader(0).await;
     cluster
 }

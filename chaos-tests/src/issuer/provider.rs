@@ -13,7 +13,7 @@ use tokio_rustls::TlsAcceptor;
 use wire::PutIssuer;
 
 use super::authority::Authority;
-use super::signer::{Signer, fetching};
+use super::signer::{Signer, discovery_issuer};
 
 const DISCOVERY: &str = "/.well-known/openid-configuration";
 const KEYS: &str = "/keys";
@@ -31,7 +31,7 @@ pub struct Provider {
 
 /// A fault that the mock provider injects into every response except the discovery document.
 #[derive(Clone, Debug, Default)]
-pub enum Fault {
+pub enum ProviderFault {
     #[default]
     None,
     /// Closes the connection without an answer.
@@ -46,7 +46,7 @@ pub enum Fault {
 
 /// A request received by the mock provider.
 #[derive(Clone, Debug)]
-pub struct Asked {
+pub struct ReceivedRequest {
     pub path: String,
     pub bearer: Option<String>,
     pub body: Value,
@@ -58,8 +58,8 @@ struct State {
     keys: Vec<Value>,
     /// Maps each token to the `status` returned in its `TokenReview`.
     reviews: HashMap<String, Value>,
-    fault: Fault,
-    asked: Vec<Asked>,
+    fault: ProviderFault,
+    requests: Vec<ReceivedRequest>,
 }
 
 impl Provider {
@@ -84,7 +84,7 @@ impl Provider {
 
     /// Returns an issuer configuration that fetches its keys from this provider.
     pub fn issuer(&self) -> PutIssuer {
-        PutIssuer { ca_pem: self.ca_pem.clone(), ..fetching(&self.url) }
+        PutIssuer { ca_pem: self.ca_pem.clone(), ..discovery_issuer(&self.url) }
     }
 
     pub fn jwks_url(&self) -> String {
@@ -96,7 +96,7 @@ impl Provider {
         lock(&self.state).keys = signers.iter().map(|signer| signer.jwk()).collect();
     }
 
-    pub fn fail(&self, fault: Fault) {
+    pub fn fail(&self, fault: ProviderFault) {
         lock(&self.state).fault = fault;
     }
 
@@ -108,16 +108,16 @@ impl Provider {
 
     /// Returns how many times the JWKS was fetched.
     pub fn fetches(&self) -> usize {
-        lock(&self.state).asked.iter().filter(|asked| asked.path == KEYS).count()
+        lock(&self.state).requests.iter().filter(|asked| asked.path == KEYS).count()
     }
 
-    pub fn reviews(&self) -> Vec<Asked> {
-        self.asked().into_iter().filter(|asked| asked.path == REVIEWS).collect()
+    pub fn reviews(&self) -> Vec<ReceivedRequest> {
+        self.requests().into_iter().filter(|asked| asked.path == REVIEWS).collect()
     }
 
     /// Returns all requests received so far.
-    pub fn asked(&self) -> Vec<Asked> {
-        lock(&self.state).asked.clone()
+    pub fn requests(&self) -> Vec<ReceivedRequest> {
+        lock(&self.state).requests.clone()
     }
 }
 
@@ -163,13 +163,13 @@ async fn exchange(
 ) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     let asked = read(&mut stream).await?;
-    let (mut status, body, fault) = lock(state).answer(asked);
+    let (mut status, body, fault) = lock(state).respond(asked);
     let mut body = body.to_string();
     match &fault {
-        Fault::None | Fault::Slow => {}
-        Fault::Dead => return Ok(()),
-        Fault::Huge => body.push_str(&" ".repeat(1 << 20)),
-        Fault::Redirect(to) => status = format!("302 Found\r\nlocation: {to}"),
+        ProviderFault::None | ProviderFault::Slow => {}
+        ProviderFault::Dead => return Ok(()),
+        ProviderFault::Huge => body.push_str(&" ".repeat(1 << 20)),
+        ProviderFault::Redirect(to) => status = format!("302 Found\r\nlocation: {to}"),
     }
     let head = format!(
         "HTTP/1.1 {status}\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\
@@ -177,7 +177,7 @@ async fn exchange(
         body.len()
     );
     stream.write_all(head.as_bytes()).await?;
-    if let Fault::Slow = fault {
+    if let ProviderFault::Slow = fault {
         for byte in body.bytes() {
             stream.write_u8(byte).await?;
             stream.flush().await?;
@@ -189,7 +189,7 @@ async fn exchange(
     stream.shutdown().await
 }
 
-async fn read(stream: &mut BufReader<impl AsyncRead + Unpin>) -> io::Result<Asked> {
+async fn read(stream: &mut BufReader<impl AsyncRead + Unpin>) -> io::Result<ReceivedRequest> {
     let mut line = String::new();
     stream.read_line(&mut line).await?;
     let path = line.split(' ').nth(1).ok_or(io::ErrorKind::InvalidData)?.to_owned();
@@ -206,11 +206,11 @@ async fn read(stream: &mut BufReader<impl AsyncRead + Unpin>) -> io::Result<Aske
     }
     let mut body = vec![0; length];
     stream.read_exact(&mut body).await?;
-    Ok(Asked { path, bearer, body: serde_json::from_slice(&body).unwrap_or_default() })
+    Ok(ReceivedRequest { path, bearer, body: serde_json::from_slice(&body).unwrap_or_default() })
 }
 
 impl State {
-    fn answer(&mut self, asked: Asked) -> (String, Value, Fault) {
+    fn respond(&mut self, asked: ReceivedRequest) -> (String, Value, ProviderFault) {
         let (status, body) = match asked.path.as_str() {
             DISCOVERY => {
                 ("200 OK", json!({ "issuer": self.url, "jwks_uri": format!("{}{KEYS}", self.url) }))
@@ -225,8 +225,8 @@ impl State {
             }
             _ => ("404 Not Found", json!({})),
         };
-        let fault = if asked.path == DISCOVERY { Fault::None } else { self.fault.clone() };
-        self.asked.push(asked);
+        let fault = if asked.path == DISCOVERY { ProviderFault::None } else { self.fault.clone() };
+        self.requests.push(asked);
         (status.to_owned(), body, fault)
     }
 }

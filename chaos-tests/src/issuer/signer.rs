@@ -13,7 +13,7 @@ use wire::{IssuerGroups, IssuerKind, IssuerMfa, PutIssuer};
 
 use super::template::{AUDIENCE, blank, now};
 
-const LIFE_SECONDS: u64 = 50 * 60;
+const LIFETIME_SECONDS: u64 = 50 * 60;
 /// Where the modulus is in the `RSAPublicKey` of a key of 2,048 bits.
 const MODULUS: std::ops::Range<usize> = 9..9 + 256;
 
@@ -37,25 +37,25 @@ enum Key {
 impl Signer {
     pub fn es256(url: &str) -> Self {
         let key = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).expect("a key");
-        Self::of(url, Key::Es256(key))
+        Self::new(url, Key::Es256(key))
     }
 
     pub fn rs256(url: &str) -> Self {
-        Self::of(url, Key::Rs256(RsaKeyPair::generate(KeySize::Rsa2048).expect("a key")))
+        Self::new(url, Key::Rs256(RsaKeyPair::generate(KeySize::Rsa2048).expect("a key")))
     }
 
     pub fn eddsa(url: &str) -> Self {
-        Self::of(url, Key::EdDsa(Ed25519KeyPair::generate().expect("a key")))
+        Self::new(url, Key::EdDsa(Ed25519KeyPair::generate().expect("a key")))
     }
 
-    fn of(url: &str, key: Key) -> Self {
+    fn new(url: &str, key: Key) -> Self {
         Self { url: url.to_owned(), kid: unique(), key }
     }
 
     /// Returns an issuer configuration with this public key inline. Groups come from the `groups`
     /// claim, and `"amr": ["mfa"]` indicates a second factor.
     pub fn issuer(&self) -> PutIssuer {
-        PutIssuer { keys: Some(vec![self.jwk()]), ..fetching(&self.url) }
+        PutIssuer { keys: Some(vec![self.jwk()]), ..discovery_issuer(&self.url) }
     }
 
     /// A valid JWT, different from every other.
@@ -78,7 +78,7 @@ impl Signer {
         let now = now();
         let mut claims = json!({
             "iss": self.url, "aud": AUDIENCE, "sub": subject,
-            "iat": now, "exp": now + LIFE_SECONDS, "jti": unique(),
+            "iat": now, "exp": now + LIFETIME_SECONDS, "jti": unique(),
         });
         let all = claims.as_object_mut().expect("an object");
         all.extend(changes.as_object().expect("changes are an object").clone());
@@ -138,7 +138,7 @@ impl Signer {
 }
 
 /// Returns a JWT issuer configuration that discovers its keys at `url`.
-pub(super) fn fetching(url: &str) -> PutIssuer {
+pub(super) fn discovery_issuer(url: &str) -> PutIssuer {
     PutIssuer {
         url: Some(url.to_owned()),
         audiences: vec![AUDIENCE.to_owned()],

@@ -12,21 +12,21 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 use wire::{Bytes64, CreateKey, Decrypt, Encrypt};
 
-use crate::history::{Action, Answer, Operation, Outcome, Phase, Recorder};
+use crate::history::{Action, ObservedResponse, Operation, Outcome, Phase, Recorder};
 use crate::random::Random;
 
 /// The delay before a retry. It exceeds the time that the load balancer needs to notice a dead pod,
 /// so that the retry does not reach that pod again.
-const REPEAT_AFTER: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// The pause between two operations of one client. Clients and nodes share this machine.
-const REST: Duration = Duration::from_millis(50);
+const OPERATION_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of concurrent clients in the final data loss check.
 const READERS: usize = 16;
-const ATTEMPT: Duration = Duration::from_secs(5);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The address of a Service and the credentials for it.
 #[derive(Clone, Debug)]
-pub struct Access {
+pub struct ServiceEndpoint {
     pub address: String,
     pub ca: String,
     pub token: String,
@@ -34,8 +34,8 @@ pub struct Access {
 
 /// A set of concurrent clients that create keys, encrypt and decrypt.
 #[derive(Debug)]
-pub struct Callers {
-    access: Access,
+pub struct ServiceWorkload {
+    access: ServiceEndpoint,
     shared: Arc<Shared>,
     stop: Arc<AtomicBool>,
     tasks: Vec<JoinHandle<()>>,
@@ -45,9 +45,9 @@ pub struct Callers {
 struct Shared {
     recorder: Recorder,
     keys: Mutex<Vec<String>>,
-    values: Mutex<Vec<Value>>,
+    values: Mutex<Vec<EncryptedValue>>,
     done: AtomicUsize,
-    repeated: AtomicUsize,
+    retried: AtomicUsize,
     /// Requests of which both attempts failed: when they began, and the errors.
     failed: Mutex<Vec<(u64, String)>>,
     /// Failed requests that started before this time are ignored.
@@ -55,27 +55,27 @@ struct Shared {
 }
 
 #[derive(Clone, Debug)]
-struct Value {
+struct EncryptedValue {
     key: String,
     version: u32,
     plaintext: Vec<u8>,
     ciphertext: Vec<u8>,
 }
 
-impl Access {
+impl ServiceEndpoint {
     /// A client with its own connection. Clones share a connection.
     pub fn client(&self) -> Client {
         Client::builder([self.address.clone()])
             .ca_pem(self.ca.clone())
             .token(self.token.clone())
-            .attempt_timeout(ATTEMPT)
+            .attempt_timeout(ATTEMPT_TIMEOUT)
             .build()
             .expect("the address is good")
     }
 }
 
-impl Callers {
-    pub fn start(access: &Access, callers: u32, seed: u64) -> Self {
+impl ServiceWorkload {
+    pub fn start(access: &ServiceEndpoint, callers: u32, seed: u64) -> Self {
         let (shared, stop) = (Arc::new(Shared::default()), Arc::new(AtomicBool::new(false)));
         let tasks = (0..callers).map(|number| {
             let (shared, stop) = (Arc::clone(&shared), Arc::clone(&stop));
@@ -85,7 +85,7 @@ impl Callers {
             tokio::spawn(async move {
                 while !stop.load(Ordering::Relaxed) {
                     caller.work().await;
-                    sleep(REST).await;
+                    sleep(OPERATION_INTERVAL).await;
                 }
             })
         });
@@ -106,13 +106,13 @@ impl Callers {
     }
 
     /// Ignores all failures until now.
-    pub fn begin_anew(&self) {
+    pub fn reset_failures(&self) {
         self.shared.since.store(self.shared.recorder.now(), Ordering::Relaxed);
     }
 
     /// Requests whose first attempt failed.
-    pub fn repeated(&self) -> usize {
-        self.shared.repeated.load(Ordering::Relaxed)
+    pub fn retried(&self) -> usize {
+        self.shared.retried.load(Ordering::Relaxed)
     }
 
     pub fn recorder(&self) -> &Recorder {
@@ -153,7 +153,7 @@ impl Callers {
     }
 }
 
-impl Value {
+impl EncryptedValue {
     fn request(&self) -> Decrypt {
         Decrypt {
             ciphertext: self.ciphertext.clone().into(),
@@ -167,13 +167,15 @@ impl Value {
 enum Request {
     Create(String),
     Encrypt { key: String, plaintext: Vec<u8> },
-    Decrypt(Value),
+    Decrypt(EncryptedValue),
 }
 
 impl Request {
     fn key(&self) -> &str {
         match self {
-            Self::Create(key) | Self::Encrypt { key, .. } | Self::Decrypt(Value { key, .. }) => key,
+            Self::Create(key)
+            | Self::Encrypt { key, .. }
+            | Self::Decrypt(EncryptedValue { key, .. }) => key,
         }
     }
 
@@ -185,13 +187,13 @@ impl Request {
         }
     }
 
-    async fn ask(&self, client: &Client, shared: &Shared) -> Result<Answer, Error> {
+    async fn send(&self, client: &Client, shared: &Shared) -> Result<ObservedResponse, Error> {
         match self {
             Self::Create(name) => {
                 let body = CreateKey { name: name.clone(), ..CreateKey::default() };
                 let key = client.create_key(&body).await?;
                 lock(&shared.keys).push(name.clone());
-                Ok(Answer::Key { phase: Phase::Enabled, primary: key.primary_version })
+                Ok(ObservedResponse::Key { phase: Phase::Enabled, primary: key.primary_version })
             }
             Self::Encrypt { key, plaintext } => {
                 let body = Encrypt {
@@ -202,15 +204,15 @@ impl Request {
                 let made = client.encrypt(key, &body).await?;
                 let (version, Bytes64(ciphertext)) = (made.version, made.ciphertext);
                 let (key, plaintext) = (key.clone(), plaintext.clone());
-                lock(&shared.values).push(Value { key, version, plaintext, ciphertext });
-                Ok(Answer::Used { version })
+                lock(&shared.values).push(EncryptedValue { key, version, plaintext, ciphertext });
+                Ok(ObservedResponse::Used { version })
             }
             Self::Decrypt(value) => {
                 let opened = client.decrypt(&value.key, &value.request()).await?;
                 Ok(if opened.plaintext.expose(|bytes| bytes == value.plaintext) {
-                    Answer::Used { version: opened.version }
+                    ObservedResponse::Used { version: opened.version }
                 } else {
-                    Answer::Wrong("other bytes than were encrypted".into())
+                    ObservedResponse::Wrong("other bytes than were encrypted".into())
                 })
             }
         }
@@ -244,7 +246,7 @@ impl Caller {
     async fn work(&mut self) {
         let request = self.next();
         let client = if let Request::Create(_) = request {
-            let name = format!("{:016x}{:016x}", self.random.draw(), self.random.draw());
+            let name = format!("{:016x}{:016x}", self.random.next_u64(), self.random.next_u64());
             let named = self.client.with_header(wire::header::IDEMPOTENCY_KEY, &name);
             named.expect("it is a header")
         } else {
@@ -252,14 +254,14 @@ impl Caller {
         };
         let shared = &self.shared;
         let called = shared.recorder.now();
-        let mut result = request.ask(&client, shared).await;
+        let mut result = request.send(&client, shared).await;
         let mut unknown = false;
         if let Err(first) = &result {
             unknown = !first.is_definite();
             let first = first.to_string();
-            shared.repeated.fetch_add(1, Ordering::Relaxed);
-            sleep(REPEAT_AFTER).await;
-            result = request.ask(&client, shared).await;
+            shared.retried.fetch_add(1, Ordering::Relaxed);
+            sleep(RETRY_DELAY).await;
+            result = request.send(&client, shared).await;
             if let Err(second) = &result {
                 let (at, what) = (shared.recorder.now() / 1_000_000, request.action());
                 let key = request.key();

@@ -21,17 +21,17 @@ use crate::machine::{Machine, descendant, quoted, quoted_path};
 
 /// The image's entry point. Must match the Dockerfile.
 pub(super) const ENTRY_POINT: &str = "strongroom";
-const SEARCH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const SEARCH_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// The parameters of a container.
 #[derive(Debug)]
-pub(super) struct Plan {
+pub(super) struct ContainerConfig {
     pub(super) pod: String,
     /// The network namespace of the pod.
     pub(super) network: String,
     /// The binary to install in the simulated image, or a directory of binaries.
     pub(super) program: PathBuf,
-    pub(super) words: Vec<String>,
+    pub(super) argv: Vec<String>,
     pub(super) env: BTreeMap<String, String>,
     pub(super) mounts: Vec<Mount>,
     pub(super) user: SecurityContext,
@@ -54,11 +54,11 @@ pub(super) struct Mount {
 pub(super) struct Container {
     child: Child,
     /// The host process id of the container's PID 1.
-    first: u32,
+    init_pid: u32,
     exec: PathBuf,
 }
 
-impl Plan {
+impl ContainerConfig {
     /// Returns the shell script that mounts the container's files and then execs its command as PID
     /// 1.
     fn script(&self) -> String {
@@ -84,7 +84,7 @@ impl Plan {
         if self.user.read_only_root_filesystem {
             script += "mount -o remount,bind,ro etc\nmount -o remount,ro $root\n";
         }
-        let words: Vec<_> = self.words.iter().map(|word| quoted(word)).collect();
+        let words: Vec<_> = self.argv.iter().map(|word| quoted(word)).collect();
         let (confined, words) = (self.confined(), words.join(" "));
         script + &format!("hostname {}\nexec chroot . {confined} {words}\n", quoted(&self.pod))
     }
@@ -109,7 +109,7 @@ impl Plan {
         let env: Vec<_> =
             self.env.iter().map(|(name, value)| quoted(&format!("{name}={value}"))).collect();
         format!(
-            "env -i PATH={SEARCH} HOSTNAME={} HOME=/ {} setpriv --reuid={user} --regid={group} \
+            "env -i PATH={SEARCH_PATH} HOSTNAME={} HOME=/ {} setpriv --reuid={user} --regid={group} \
              {groups} --inh-caps=-all --bounding-set=-all --no-new-privs --",
             quoted(&self.pod),
             env.join(" ")
@@ -119,7 +119,7 @@ impl Plan {
 
 impl Container {
     /// Starts the container and waits until its PID 1 has exec'd the command or exited.
-    pub(super) async fn start(machine: &Machine, plan: &Plan) -> Self {
+    pub(super) async fn start(machine: &Machine, plan: &ContainerConfig) -> Self {
         let log = File::options().create(true).append(true).open(&plan.log).expect("a log file");
         let errors = log.try_clone().expect("a file can be opened twice");
         let prefix = machine.prefix();
@@ -140,7 +140,7 @@ impl Container {
             // The container's PID 1 is a grandchild: `nsenter` and `unshare` each fork once to
             // enter a PID namespace.
             let first = descendant(parent, 2);
-            if let Some(first) = first.filter(|first| is_program(*first, &plan.words[0])) {
+            if let Some(first) = first.filter(|first| is_program(*first, &plan.argv[0])) {
                 break first;
             }
             if let Ok(Some(_)) = child.try_wait() {
@@ -156,11 +156,11 @@ impl Container {
         );
         fs::write(&plan.exec, script).expect("written");
         fs::set_permissions(&plan.exec, fs::Permissions::from_mode(0o755)).expect("ours");
-        Self { child, first, exec: plan.exec.clone() }
+        Self { child, init_pid: first, exec: plan.exec.clone() }
     }
 
     pub(super) fn signal(&self, signal: Signal) {
-        let first = i32::try_from(self.first).ok().and_then(Pid::from_raw);
+        let first = i32::try_from(self.init_pid).ok().and_then(Pid::from_raw);
         if let Some(first) = first.filter(|_| self.child.id().is_some()) {
             // Ignore errors, because the process may already have exited.
             let _ = kill_process(first, signal);

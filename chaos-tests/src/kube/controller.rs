@@ -10,9 +10,9 @@ pub type Revision = usize;
 
 /// The desired state of a `StatefulSet`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct Wanted {
+pub struct DesiredState {
     pub replicas: usize,
-    pub update: Update,
+    pub update: UpdateStrategy,
     /// The revision of the last completed rolling update.
     pub current: Revision,
     pub newest: Revision,
@@ -20,14 +20,14 @@ pub struct Wanted {
 
 /// The `updateStrategy` of a `StatefulSet`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Update {
+pub enum UpdateStrategy {
     OnDelete,
     Rolling { partition: usize, unavailable_max: usize },
 }
 
 /// An existing pod, as observed by the controller.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct Seen {
+pub struct ObservedPod {
     pub ordinal: usize,
     pub revision: Revision,
     pub ready: bool,
@@ -38,7 +38,7 @@ pub struct Seen {
 /// How a rolling update picks its next pod. Kubernetes changed this with the
 /// `MaxUnavailableStatefulSet` feature gate.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Rules {
+pub enum RolloutRules {
     /// Kubernetes 1.29 to 1.36, except 1.35.0 to 1.35.3: a rolling update waits only for pods with
     /// higher ordinals.
     Before137,
@@ -54,30 +54,32 @@ pub enum Step {
 }
 
 /// Runs one reconciliation pass and returns the pods to create and delete.
-pub fn sync(wanted: &Wanted, pods: &[Seen], rules: Rules) -> Vec<Step> {
+pub fn sync(wanted: &DesiredState, pods: &[ObservedPod], rules: RolloutRules) -> Vec<Step> {
     let mut steps = Vec::new();
     // Create all missing pods at once, as the `Parallel` policy does. For the rest of this pass
     // they count as not ready.
-    let replicas: Vec<Seen> = (0..wanted.replicas)
+    let replicas: Vec<ObservedPod> = (0..wanted.replicas)
         .map(|ordinal| {
             pods.iter().find(|pod| pod.ordinal == ordinal).copied().unwrap_or_else(|| {
                 let revision = revision_of_new(wanted, ordinal);
                 steps.push(Step::Create { ordinal, revision });
-                Seen { ordinal, revision, ready: false, terminating: false }
+                ObservedPod { ordinal, revision, ready: false, terminating: false }
             })
         })
         .collect();
     // Delete all pods beyond the replica count at once, like Kubernetes' `processCondemned`.
-    let mut condemned: Vec<&Seen> =
+    let mut condemned: Vec<&ObservedPod> =
         pods.iter().filter(|pod| pod.ordinal >= wanted.replicas && !pod.terminating).collect();
     condemned.sort_by_key(|pod| std::cmp::Reverse(pod.ordinal));
     steps.extend(condemned.into_iter().map(|pod| Step::Delete { ordinal: pod.ordinal }));
 
-    let Update::Rolling { partition, unavailable_max } = wanted.update else { return steps };
+    let UpdateStrategy::Rolling { partition, unavailable_max } = wanted.update else {
+        return steps;
+    };
     let due = replicas.iter().skip(partition).rev();
     match rules {
-        Rules::Before137 => steps.extend(next_before_137(wanted.newest, due)),
-        Rules::From137 => {
+        RolloutRules::Before137 => steps.extend(next_before_137(wanted.newest, due)),
+        RolloutRules::From137 => {
             let away = replicas.iter().filter(|pod| is_unavailable(pod)).count();
             steps.extend(next_from_137(wanted.newest, due, unavailable_max.saturating_sub(away)));
         }
@@ -87,16 +89,19 @@ pub fn sync(wanted: &Wanted, pods: &[Seen], rules: Rules) -> Vec<Step> {
 
 /// Returns the revision for a newly created pod: the newest, unless its ordinal is below the update
 /// partition. Mirrors Kubernetes' `newVersionedStatefulSetPod`.
-fn revision_of_new(wanted: &Wanted, ordinal: usize) -> Revision {
+fn revision_of_new(wanted: &DesiredState, ordinal: usize) -> Revision {
     match wanted.update {
-        Update::Rolling { partition, .. } if ordinal < partition => wanted.current,
-        Update::Rolling { .. } | Update::OnDelete => wanted.newest,
+        UpdateStrategy::Rolling { partition, .. } if ordinal < partition => wanted.current,
+        UpdateStrategy::Rolling { .. } | UpdateStrategy::OnDelete => wanted.newest,
     }
 }
 
 /// The rolling update rule before Kubernetes 1.37: delete the outdated pod with the highest
 /// ordinal, unless a pod above it is unavailable.
-fn next_before_137<'a>(newest: Revision, due: impl Iterator<Item = &'a Seen>) -> Option<Step> {
+fn next_before_137<'a>(
+    newest: Revision,
+    due: impl Iterator<Item = &'a ObservedPod>,
+) -> Option<Step> {
     for pod in due {
         if pod.revision != newest && !pod.terminating {
             return Some(Step::Delete { ordinal: pod.ordinal });
@@ -113,24 +118,24 @@ fn next_before_137<'a>(newest: Revision, due: impl Iterator<Item = &'a Seen>) ->
 /// `budget`.
 fn next_from_137<'a>(
     newest: Revision,
-    due: impl Iterator<Item = &'a Seen>,
+    due: impl Iterator<Item = &'a ObservedPod>,
     budget: usize,
 ) -> Vec<Step> {
-    let (away, serving): (Vec<&Seen>, Vec<&Seen>) = due
+    let (away, serving): (Vec<&ObservedPod>, Vec<&ObservedPod>) = due
         .filter(|pod| pod.revision != newest && !pod.terminating)
         .partition(|pod| is_unavailable(pod));
     let next = away.into_iter().chain(serving.into_iter().take(budget));
     next.map(|pod| Step::Delete { ordinal: pod.ordinal }).collect()
 }
 
-fn is_unavailable(pod: &Seen) -> bool {
+fn is_unavailable(pod: &ObservedPod) -> bool {
     !pod.ready || pod.terminating
 }
 
 /// Whether a rolling update has finished: every pod is ready and on the newest revision. Mirrors
 /// Kubernetes' `completeRollingUpdate`.
-pub fn is_complete(wanted: &Wanted, pods: &[Seen]) -> bool {
-    matches!(wanted.update, Update::Rolling { .. })
+pub fn is_complete(wanted: &DesiredState, pods: &[ObservedPod]) -> bool {
+    matches!(wanted.update, UpdateStrategy::Rolling { .. })
         && pods.iter().all(|pod| pod.ready && !pod.terminating && pod.revision == wanted.newest)
 }
 
@@ -140,10 +145,10 @@ mod tests {
 
     /// Parses pods from a line such as `1r 2n -`: a revision followed by `r` (ready), `n` (not
     /// ready) or `t` (terminating). `-` is a missing pod.
-    fn pods(line: &str) -> Vec<Seen> {
+    fn pods(line: &str) -> Vec<ObservedPod> {
         let pod = |(ordinal, word): (usize, &str)| {
             let (revision, state) = word.split_at(1);
-            (word != "-").then(|| Seen {
+            (word != "-").then(|| ObservedPod {
                 ordinal,
                 revision: revision.parse().expect("a revision"),
                 ready: state == "r",
@@ -153,9 +158,9 @@ mod tests {
         line.split(' ').enumerate().filter_map(pod).collect()
     }
 
-    fn steps(replicas: usize, line: &str, rules: Rules) -> String {
-        let update = Update::Rolling { partition: 0, unavailable_max: 1 };
-        let wanted = Wanted { replicas, update, current: 1, newest: 2 };
+    fn steps(replicas: usize, line: &str, rules: RolloutRules) -> String {
+        let update = UpdateStrategy::Rolling { partition: 0, unavailable_max: 1 };
+        let wanted = DesiredState { replicas, update, current: 1, newest: 2 };
         let steps = sync(&wanted, &pods(line), rules).into_iter().map(|step| match step {
             Step::Create { ordinal, revision } => format!("+{ordinal}:{revision}"),
             Step::Delete { ordinal } => format!("-{ordinal}"),
@@ -192,9 +197,13 @@ mod tests {
             (3, "1r 1r 1r 1r", "-3 -2", "-3 -2"),
         ];
         for (replicas, line, before, from) in table {
-            assert_eq!(steps(replicas, line, Rules::Before137), before, "{replicas}: {line}");
             assert_eq!(
-                steps(replicas, line, Rules::From137),
+                steps(replicas, line, RolloutRules::Before137),
+                before,
+                "{replicas}: {line}"
+            );
+            assert_eq!(
+                steps(replicas, line, RolloutRules::From137),
                 from,
                 "{replicas}: {line}, from 1.37"
             );
@@ -203,9 +212,9 @@ mod tests {
 
     #[test]
     fn a_partition_keeps_the_lower_ones_as_they_are() {
-        let update = Update::Rolling { partition: 2, unavailable_max: 1 };
-        let wanted = Wanted { replicas: 3, update, current: 1, newest: 2 };
-        for rules in [Rules::Before137, Rules::From137] {
+        let update = UpdateStrategy::Rolling { partition: 2, unavailable_max: 1 };
+        let wanted = DesiredState { replicas: 3, update, current: 1, newest: 2 };
+        for rules in [RolloutRules::Before137, RolloutRules::From137] {
             let next = sync(&wanted, &pods("1r - 1r"), rules);
             assert_eq!(next[0], Step::Create { ordinal: 1, revision: 1 });
             assert_eq!(sync(&wanted, &pods("1r 1r 2r"), rules), []);
@@ -214,9 +223,10 @@ mod tests {
 
     #[test]
     fn on_delete_replaces_nothing_by_itself() {
-        let wanted = Wanted { replicas: 3, update: Update::OnDelete, current: 1, newest: 2 };
-        assert_eq!(sync(&wanted, &pods("1r 1r 1n"), Rules::Before137), []);
-        let again = sync(&wanted, &pods("1r 1r -"), Rules::Before137);
+        let wanted =
+            DesiredState { replicas: 3, update: UpdateStrategy::OnDelete, current: 1, newest: 2 };
+        assert_eq!(sync(&wanted, &pods("1r 1r 1n"), RolloutRules::Before137), []);
+        let again = sync(&wanted, &pods("1r 1r -"), RolloutRules::Before137);
         assert_eq!(again, [Step::Create { ordinal: 2, revision: 2 }]);
     }
 }

@@ -18,18 +18,18 @@ use crate::machine::SERVICES;
 const DOMAIN: &str = "cluster.local";
 /// How long a change of a pod's readiness or address takes to reach kube-proxy and DNS. A real
 /// caching name server can take up to 30 s.
-const LATE: Duration = Duration::from_secs(1);
+const PROPAGATION_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Discovery {
-    pub(super) services: BTreeMap<String, Published>,
+    pub(super) services: BTreeMap<String, ClusterIpService>,
     /// Queued DNS and endpoint updates, each with the time at which it takes effect.
-    news: VecDeque<(Instant, View)>,
+    updates: VecDeque<(Instant, View)>,
 }
 
 /// A Kubernetes Service that has a cluster IP.
 #[derive(Debug)]
-pub(super) struct Published {
+pub(super) struct ClusterIpService {
     address: Ipv4Addr,
     /// Maps each Service port to the loopback address where clients outside the cluster reach it.
     pub(super) outside: BTreeMap<u16, SocketAddr>,
@@ -48,13 +48,13 @@ impl Discovery {
     pub(super) fn publish(&mut self, pods: &[Arc<Pod>], world: &World) {
         let view = self.view(pods, &lock(&world.objects));
         let now = Instant::now();
-        if self.news.back().is_none_or(|(_, last)| *last != view) {
-            self.news.push_back((now + LATE, view));
+        if self.updates.back().is_none_or(|(_, last)| *last != view) {
+            self.updates.push_back((now + PROPAGATION_DELAY, view));
         }
         // Keep the latest update in the queue, so that the next call can detect changes.
-        while self.news.len() > 1 && self.news[1].0 <= now {
-            self.news.pop_front();
-            self.news[0].1.tell(&self.services, world);
+        while self.updates.len() > 1 && self.updates[1].0 <= now {
+            self.updates.pop_front();
+            self.updates[0].1.apply(&self.services, world);
         }
     }
 
@@ -113,7 +113,7 @@ impl View {
         );
     }
 
-    fn tell(&self, services: &BTreeMap<String, Published>, world: &World) {
+    fn apply(&self, services: &BTreeMap<String, ClusterIpService>, world: &World) {
         let etc = world.folder.join("etc");
         fs::write(etc.join("hosts.new"), &self.hosts).expect("written");
         fs::rename(etc.join("hosts.new"), etc.join("hosts")).expect("moved");
@@ -125,7 +125,7 @@ impl View {
     }
 }
 
-impl Published {
+impl ClusterIpService {
     pub(super) async fn new(world: &World, known: usize, ports: &[u16]) -> Self {
         let [high, low] = SERVICES;
         let last = u8::try_from(known + 10).expect("few Services");

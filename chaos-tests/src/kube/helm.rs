@@ -30,7 +30,7 @@ pub(super) enum Part {
 pub(super) async fn render(
     chart: &Chart,
     values: &Value,
-    there: &[Value],
+    existing: &[Value],
     part: Part,
 ) -> Result<String, ProgramError> {
     let folder = tempfile::tempdir().expect("a temporary folder");
@@ -43,7 +43,7 @@ pub(super) async fn render(
     let mut command = tokio::process::Command::new(tool("STRONGROOM_PYTHON"));
     command.arg(renderer).args(["--name", RELEASE, "--namespace", NAMESPACE]);
     command.arg("--chart").arg(&chart.folder).arg("--values").arg(file("values.json", values));
-    command.arg("--cluster").arg(file("cluster.json", &json!(there)));
+    command.arg("--cluster").arg(file("cluster.json", &json!(existing)));
     if part == Part::Notes {
         command.arg("--notes");
     }

@@ -30,7 +30,7 @@ pub(super) fn install(folder: &Path) {
 
 /// Executes the commands queued by the `kubectl` stub and writes a response file for each one that
 /// has finished.
-pub(super) fn answer(world: &Arc<World>, set: &Mutex<Set>) {
+pub(super) fn handle_requests(world: &Arc<World>, set: &Mutex<Set>) {
     let requests = world.folder.join("requests");
     for entry in fs::read_dir(requests).into_iter().flatten().flatten() {
         let path = entry.path();
@@ -39,10 +39,10 @@ pub(super) fn answer(world: &Arc<World>, set: &Mutex<Set>) {
         }
         let text = fs::read_to_string(&path).expect("the script wrote text");
         let words: Vec<_> = text.lines().collect();
-        if let Some(answer) = carry_out(world, set, &words) {
+        if let Some(answer) = execute(world, set, &words) {
             let (code, said) = match answer {
-                Answer::Done(said) => (0, said),
-                Answer::Refused(said) => (1, said),
+                CommandResult::Done(said) => (0, said),
+                CommandResult::Failed(said) => (1, said),
             };
             fs::remove_file(&path).expect("it was read");
             let made = path.with_extension("new");
@@ -53,14 +53,14 @@ pub(super) fn answer(world: &Arc<World>, set: &Mutex<Set>) {
 }
 
 /// What a command prints, and whether it succeeded.
-enum Answer {
+enum CommandResult {
     Done(String),
-    Refused(String),
+    Failed(String),
 }
 
 /// Executes one `kubectl` command. Returns `None` if it must keep waiting, as `rollout status`
 /// does.
-fn carry_out(world: &Arc<World>, set: &Mutex<Set>, words: &[&str]) -> Option<Answer> {
+fn execute(world: &Arc<World>, set: &Mutex<Set>, words: &[&str]) -> Option<CommandResult> {
     Some(match words {
         ["create", "secret", "generic", name, literals @ ..] => {
             let literals = literals.iter().filter_map(|word| word.strip_prefix("--from-literal="));
@@ -73,29 +73,29 @@ fn carry_out(world: &Arc<World>, set: &Mutex<Set>, words: &[&str]) -> Option<Ans
                 "metadata": {"name": name},
                 "data": texts,
             }));
-            Answer::Done(format!("secret/{name} created"))
+            CommandResult::Done(format!("secret/{name} created"))
         }
         ["rollout", "restart", target] => {
             let name = target.trim_start_matches("statefulset/");
             let when = format!("{:?}", world.began.elapsed());
             if lock(&world.objects).restart(name, &when) {
-                Answer::Done(format!("statefulset.apps/{name} restarted"))
+                CommandResult::Done(format!("statefulset.apps/{name} restarted"))
             } else {
-                Answer::Refused(format!("statefulsets.apps \"{name}\" not found"))
+                CommandResult::Failed(format!("statefulsets.apps \"{name}\" not found"))
             }
         }
         ["rollout", "status", _] => {
             if !lock(set).status(world).is_ready() {
                 return None;
             }
-            Answer::Done("statefulset rolling update complete".into())
+            CommandResult::Done("statefulset rolling update complete".into())
         }
         ["port-forward", target, port] => {
             let name = target.trim_start_matches("service/").trim_start_matches("svc/");
             let (here, there) = port.split_once(':').unwrap_or((port, port));
             let ports = here.parse::<u16>().ok().zip(there.parse::<u16>().ok());
             let Some((here, there)) = ports else {
-                return Some(Answer::Refused(format!("no port {port}")));
+                return Some(CommandResult::Failed(format!("no port {port}")));
             };
             let set = lock(set);
             let targets = set
@@ -105,7 +105,7 @@ fn carry_out(world: &Arc<World>, set: &Mutex<Set>, words: &[&str]) -> Option<Ans
                 .and_then(|service| service.targets.get(&there))
                 .cloned();
             let Some(targets) = targets else {
-                return Some(Answer::Refused(format!("no service {name}")));
+                return Some(CommandResult::Failed(format!("no service {name}")));
             };
             world.machine.serve(async move {
                 match TcpListener::bind((Ipv4Addr::LOCALHOST, here)) {
@@ -114,8 +114,8 @@ fn carry_out(world: &Arc<World>, set: &Mutex<Set>, words: &[&str]) -> Option<Ans
                     Err(error) => assert_eq!(error.kind(), ErrorKind::AddrInUse, "{error}"),
                 }
             });
-            Answer::Done(format!("Forwarding from 127.0.0.1:{here} -> {there}"))
+            CommandResult::Done(format!("Forwarding from 127.0.0.1:{here} -> {there}"))
         }
-        words => Answer::Refused(format!("the model has no kubectl {}", words.join(" "))),
+        words => CommandResult::Failed(format!("the model has no kubectl {}", words.join(" "))),
     })
 }

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::controller::Update;
-use super::template::{Metadata, Port, Texts, read};
+use super::controller::UpdateStrategy;
+use super::template::{Metadata, Port, StringMap, read};
 
 /// Identifies a Kubernetes object by kind and name.
 type Name = (String, String);
@@ -20,8 +20,8 @@ pub(super) struct Objects {
     all: BTreeMap<Name, Value>,
     /// The objects that belong to the Helm release and are deleted with it.
     release: BTreeSet<Name>,
-    pub(super) config_maps: BTreeMap<String, Texts>,
-    pub(super) secrets: BTreeMap<String, Texts>,
+    pub(super) config_maps: BTreeMap<String, StringMap>,
+    pub(super) secrets: BTreeMap<String, StringMap>,
     pub(super) services: BTreeMap<String, Service>,
     pub(super) set: Option<StatefulSet>,
 }
@@ -34,7 +34,7 @@ pub(super) struct Service {
     #[serde(default)]
     pub(super) publish_not_ready_addresses: bool,
     #[serde(default)]
-    pub(super) selector: Texts,
+    pub(super) selector: StringMap,
     #[serde(default)]
     pub(super) ports: Vec<ServicePort>,
 }
@@ -52,7 +52,7 @@ pub(super) struct StatefulSet {
     pub(super) name: String,
     pub(super) service_name: String,
     pub(super) replicas: usize,
-    pub(super) update: Update,
+    pub(super) update: UpdateStrategy,
     pub(super) claims: Vec<String>,
     /// The rendered pod template. Equal templates count as the same revision.
     pub(super) template: Value,
@@ -178,10 +178,10 @@ fn restarted(object: &Value) -> &Value {
     &object["spec"]["template"]["metadata"]["annotations"][RESTARTED]
 }
 
-fn secret(object: &Value) -> Texts {
+fn secret(object: &Value) -> StringMap {
     use base64::Engine as _;
-    let mut texts: Texts = read(&object["stringData"], "stringData");
-    for (key, value) in read::<Texts>(&object["data"], "data") {
+    let mut texts: StringMap = read(&object["stringData"], "stringData");
+    for (key, value) in read::<StringMap>(&object["data"], "data") {
         let bytes = base64::engine::general_purpose::STANDARD.decode(value);
         let text = String::from_utf8(bytes.expect("a Secret's data are base64"));
         texts.insert(key, text.expect("the chart's secrets are text"));
@@ -196,8 +196,8 @@ impl StatefulSet {
         let number = |value: &Value| value.as_u64().and_then(|number| usize::try_from(number).ok());
         let strategy = &spec["updateStrategy"];
         let update = match strategy["type"].as_str() {
-            Some("OnDelete") => Update::OnDelete,
-            Some("RollingUpdate") | None => Update::Rolling {
+            Some("OnDelete") => UpdateStrategy::OnDelete,
+            Some("RollingUpdate") | None => UpdateStrategy::Rolling {
                 partition: number(&strategy["rollingUpdate"]["partition"]).unwrap_or(0),
                 unavailable_max: number(&strategy["rollingUpdate"]["maxUnavailable"]).unwrap_or(1),
             },

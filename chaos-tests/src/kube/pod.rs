@@ -20,14 +20,14 @@ use tokio::process::Command;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use self::mounted::{LOOK, Volumes};
-use super::container::{Container, ENTRY_POINT, Mount, Plan, expand};
-use super::controller::{Revision, Seen};
-use super::probe::{self, Tally};
-use super::template::{Asks, Hook, HttpGet, Probe, Template, ValueFrom};
+use self::mounted::{REFRESH_INTERVAL, Volumes};
+use super::container::{Container, ContainerConfig, ENTRY_POINT, Mount, expand};
+use super::controller::{ObservedPod, Revision};
+use super::probe::{self, ProbeState};
+use super::template::{Hook, HttpGet, Probe, ProbeHandler, Template, ValueFrom};
 use super::volumes::PodFields;
 use super::world::World;
-use crate::machine::PODS;
+use crate::machine::POD_SUBNET;
 
 /// The minimum time between SIGTERM and SIGKILL, however long the `preStop` hook took. This is the
 /// kubelet's `minimumGracePeriodInSeconds`.
@@ -48,14 +48,14 @@ pub(super) struct Pod {
     /// The directories of the pod's persistent volume claims, by volume name.
     pub(super) claims: BTreeMap<String, PathBuf>,
     pub(super) number: usize,
-    pub(super) life: Life,
+    pub(super) life: PodRuntime,
 }
 
 /// A pod's runtime state, and the channels used to delete or signal it.
 #[derive(Debug, Default)]
-pub(super) struct Life {
+pub(super) struct PodRuntime {
     state: Mutex<State>,
-    end: watch::Sender<Option<End>>,
+    end: watch::Sender<Option<Termination>>,
     signal: watch::Sender<Option<Signal>>,
 }
 
@@ -68,7 +68,7 @@ pub(super) struct State {
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum End {
+pub(super) enum Termination {
     /// A normal `kubectl delete pod`, with a grace period.
     Graceful,
     /// Immediate termination, as with `--grace-period=0 --force` or the loss of the pod's host.
@@ -76,7 +76,7 @@ pub(super) enum End {
 }
 
 /// Why a container ended.
-enum Ended {
+enum ExitReason {
     Itself,
     Deleted,
 }
@@ -94,14 +94,14 @@ impl Pod {
         self.life.end.borrow().is_some()
     }
 
-    pub(super) fn seen(&self) -> Seen {
+    pub(super) fn observe(&self) -> ObservedPod {
         let (ordinal, revision, ready) = (self.ordinal, self.revision, self.state().ready);
-        Seen { ordinal, revision, ready, terminating: self.is_terminating() }
+        ObservedPod { ordinal, revision, ready, terminating: self.is_terminating() }
     }
 
-    pub(super) fn delete(&self, how: End) {
+    pub(super) fn delete(&self, how: Termination) {
         self.life.end.send_if_modified(|end| {
-            let sooner = end.is_none() || how == End::Now;
+            let sooner = end.is_none() || how == Termination::Now;
             if sooner {
                 *end = Some(how);
             }
@@ -119,7 +119,7 @@ impl Pod {
     }
 
     /// Runs the pod until it is deleted.
-    pub(super) async fn live(self: Arc<Self>, world: Arc<World>) {
+    pub(super) async fn run_until_deleted(self: Arc<Self>, world: Arc<World>) {
         let folder = self.folder(&world);
         self.connect(&world).await;
         let volumes = tokio::select! {
@@ -131,7 +131,7 @@ impl Pod {
         if let Some(mut volumes) = volumes {
             let refreshed = async {
                 loop {
-                    sleep(LOOK).await;
+                    sleep(REFRESH_INTERVAL).await;
                     volumes.refresh(&world);
                 }
             };
@@ -158,7 +158,7 @@ impl Pod {
     }
 
     async fn connect(&self, world: &World) {
-        world.machine.plug(&self.network(), self.number, self.address).await;
+        world.machine.attach_network(&self.network(), self.number, self.address).await;
     }
 
     async fn disconnect(&self, world: &World) {
@@ -168,12 +168,12 @@ impl Pod {
 
     /// Disconnects the pod from all other pods, or reconnects it. The kubelet and the Service's
     /// load balancer can still reach it.
-    pub(super) async fn cut(&self, world: &World, cut: bool) {
+    pub(super) async fn set_partitioned(&self, world: &World, cut: bool) {
         let (network, kind) = (self.network(), if cut { "blackhole " } else { "" });
         let through = if cut { "" } else { " dev eth0" };
         let script = format!(
-            "ip -n {network} route del {PODS} || ip -n {network} route del blackhole {PODS}\n\
-             ip -n {network} route add {kind}{PODS}{through}"
+            "ip -n {network} route del {POD_SUBNET} || ip -n {network} route del blackhole {POD_SUBNET}\n\
+             ip -n {network} route add {kind}{POD_SUBNET}{through}"
         );
         world.machine.run(&script).await.unwrap_or_else(|why| panic!("{why}"));
     }
@@ -181,16 +181,19 @@ impl Pod {
     async fn run_containers(&self, world: &World, folder: &Path) {
         let mut pause = Duration::ZERO;
         loop {
-            let plan = self.plan(world, folder);
+            let plan = self.container_config(world, folder);
             let mut container = Container::start(&world.machine, &plan).await;
             self.change(|state| state.starts += 1);
             let ended = self.run(world, &mut container).await;
             let _ = fs::remove_file(&plan.exec);
             self.change(|state| state.ready = false);
-            if matches!(ended, Ended::Deleted) || self.is_terminating() {
+            if matches!(ended, ExitReason::Deleted) || self.is_terminating() {
                 return;
             }
-            world.note(&self.name, &format!("the container ended; the next starts in {pause:?}"));
+            world.log_event(
+                &self.name,
+                &format!("the container ended; the next starts in {pause:?}"),
+            );
             tokio::select! {
                 () = sleep(pause) => {}
                 _ = self.ended() => return,
@@ -200,7 +203,7 @@ impl Pod {
     }
 
     /// Supervises one container until it ends.
-    async fn run(&self, world: &World, container: &mut Container) -> Ended {
+    async fn run(&self, world: &World, container: &mut Container) -> ExitReason {
         let started = watch::Sender::new(false);
         let mut signals = self.life.signal.subscribe();
         signals.mark_unchanged();
@@ -209,15 +212,15 @@ impl Pod {
         tokio::pin!(readiness, liveness);
         let (grace, deleted) = loop {
             tokio::select! {
-                () = container.wait() => return Ended::Itself,
+                () = container.wait() => return ExitReason::Itself,
                 () = &mut readiness => unreachable!("readiness is watched to the end"),
                 grace = &mut liveness => {
-                    world.note(&self.name, "liveness probe failed: restarting");
+                    world.log_event(&self.name, "liveness probe failed: restarting");
                     break (grace, false);
                 }
                 end = self.ended() => break match end {
-                    End::Graceful => (self.grace(None), true),
-                    End::Now => (Duration::ZERO, true),
+                    Termination::Graceful => (self.grace(None), true),
+                    Termination::Now => (Duration::ZERO, true),
                 },
                 Ok(()) = signals.changed() => {
                     let signal = *signals.borrow_and_update();
@@ -232,15 +235,15 @@ impl Pod {
             () = self.stop(world, container, grace) => {}
             () = &mut readiness => unreachable!("readiness is watched to the end"),
         }
-        if deleted { Ended::Deleted } else { Ended::Itself }
+        if deleted { ExitReason::Deleted } else { ExitReason::Itself }
     }
 
     async fn stop(&self, world: &World, container: &mut Container, grace: Duration) {
         if !grace.is_zero() {
             let mut end = self.life.end.subscribe();
             tokio::select! {
-                () = self.stop_gently(world, container, grace) => {}
-                _ = end.wait_for(|end| *end == Some(End::Now)) => {}
+                () = self.stop_gracefully(world, container, grace) => {}
+                _ = end.wait_for(|end| *end == Some(Termination::Now)) => {}
             }
         }
         container.signal(Signal::KILL);
@@ -249,7 +252,7 @@ impl Pod {
 
     /// Runs the `preStop` hook and sends SIGTERM. Returns when the container exits or the grace
     /// period ends.
-    async fn stop_gently(&self, world: &World, container: &mut Container, grace: Duration) {
+    async fn stop_gracefully(&self, world: &World, container: &mut Container, grace: Duration) {
         let began = Instant::now();
         if let Some(hook) = &self.template.container().lifecycle.pre_stop {
             let said = match hook {
@@ -260,11 +263,11 @@ impl Pod {
                 // Variables are not expanded in the command of a hook.
                 Hook::Exec { command } => {
                     let output = timeout(grace, container.command(command).output()).await;
-                    output.map(|output| said(&output.expect("nsenter is there")))
+                    output.map(|output| describe_output(&output.expect("nsenter is there")))
                 }
             };
             let said = said.unwrap_or_else(|_| "it did not end within the grace period".into());
-            world.note(&self.name, &format!("preStop, after {:.1?}: {said}", began.elapsed()));
+            world.log_event(&self.name, &format!("preStop, after {:.1?}: {said}", began.elapsed()));
         }
         container.signal(Signal::TERM);
         let left = grace.saturating_sub(began.elapsed()).max(GRACE_MIN);
@@ -273,7 +276,7 @@ impl Pod {
             Ok(()) => "it has ended",
             Err(_) => "it goes on, and is killed",
         };
-        world.note(&self.name, &format!("{:.1?} after SIGTERM: {said}", told.elapsed()));
+        world.log_event(&self.name, &format!("{:.1?} after SIGTERM: {said}", told.elapsed()));
     }
 
     /// Returns the termination grace period: the failed probe's override if it has one, otherwise
@@ -283,7 +286,7 @@ impl Pod {
         Duration::from_secs(own.unwrap_or(self.template.spec.termination_grace_period_seconds))
     }
 
-    async fn ended(&self) -> End {
+    async fn ended(&self) -> Termination {
         let mut end = self.life.end.subscribe();
         let end = end.wait_for(Option::is_some).await.expect("the pod holds the sender");
         end.expect("it was waited for")
@@ -298,7 +301,7 @@ impl Pod {
             // failures.
             let mut failures = 0;
             sleep(Duration::from_secs(probe.initial_delay_seconds)).await;
-            while !self.ask(world, probe).await {
+            while !self.run_probe(world, probe).await {
                 failures += 1;
                 if failures >= probe.failure_threshold {
                     return self.grace(Some(probe));
@@ -309,10 +312,10 @@ impl Pod {
         started.send_replace(true);
         let Some(probe) = &container.liveness_probe else { return std::future::pending().await };
         sleep(Duration::from_secs(probe.initial_delay_seconds)).await;
-        let mut tally = Tally::new(true);
+        let mut tally = ProbeState::new(true);
         loop {
             tally.add(
-                self.ask(world, probe).await,
+                self.run_probe(world, probe).await,
                 probe.success_threshold,
                 probe.failure_threshold,
             );
@@ -332,30 +335,30 @@ impl Pod {
             return std::future::pending().await;
         };
         sleep(Duration::from_secs(probe.initial_delay_seconds)).await;
-        let mut tally = Tally::new(false);
+        let mut tally = ProbeState::new(false);
         loop {
             tally.add(
-                self.ask(world, probe).await,
+                self.run_probe(world, probe).await,
                 probe.success_threshold,
                 probe.failure_threshold,
             );
             if self.state().ready != tally.passes {
-                world.note(&self.name, if tally.passes { "ready" } else { "not ready" });
+                world.log_event(&self.name, if tally.passes { "ready" } else { "not ready" });
             }
             self.change(|state| state.ready = tally.passes);
             sleep(Duration::from_secs(probe.period_seconds)).await;
         }
     }
 
-    async fn ask(&self, world: &World, probe: &Probe) -> bool {
+    async fn run_probe(&self, world: &World, probe: &Probe) -> bool {
         let limit = Duration::from_secs(probe.timeout_seconds);
         match &probe.asks {
-            Asks::HttpGet(HttpGet { path, port, scheme }) => {
+            ProbeHandler::HttpGet(HttpGet { path, port, scheme }) => {
                 assert_eq!(scheme, "HTTPS", "only HTTPS probes are simulated");
                 let port = self.template.container().port(port);
                 world.machine.in_network(probe::get(self.address, port, path.clone(), limit)).await
             }
-            Asks::Exec { command } => {
+            ProbeHandler::Exec { command } => {
                 let mut asked = Command::new(self.exec(world));
                 asked.args(command).stdin(Stdio::null()).kill_on_drop(true);
                 let output = timeout(limit, asked.output()).await;
@@ -364,7 +367,7 @@ impl Pod {
         }
     }
 
-    fn plan(&self, world: &World, folder: &Path) -> Plan {
+    fn container_config(&self, world: &World, folder: &Path) -> ContainerConfig {
         let container = self.template.container();
         let mut env = BTreeMap::new();
         for variable in &container.env {
@@ -400,11 +403,11 @@ impl Pod {
         user.read_only_root_filesystem = container.security_context.read_only_root_filesystem;
         user.run_as_user = container.security_context.run_as_user.or(user.run_as_user);
         user.run_as_group = container.security_context.run_as_group.or(user.run_as_group);
-        Plan {
+        ContainerConfig {
             pod: self.name.clone(),
             network: self.network(),
             program: self.program.clone(),
-            words,
+            argv: words,
             env,
             mounts,
             user,
@@ -416,7 +419,7 @@ impl Pod {
     }
 }
 
-fn said(output: &Output) -> String {
+fn describe_output(output: &Output) -> String {
     let text = [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text)).concat();
     format!("{}: {}", output.status, text.trim())
 }

@@ -15,13 +15,13 @@ use tokio_rustls::TlsConnector;
 
 /// A probe's state, which changes only after enough consecutive equal results.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Tally {
+pub(super) struct ProbeState {
     pub(super) passes: bool,
     run: u64,
     last: Option<bool>,
 }
 
-impl Tally {
+impl ProbeState {
     pub(super) fn new(passes: bool) -> Self {
         Self { passes, run: 0, last: None }
     }
@@ -42,7 +42,8 @@ pub(super) async fn get(address: Ipv4Addr, port: u16, path: String, limit: Durat
     let asked = async {
         let stream = TcpStream::connect(SocketAddr::from((address, port))).await.ok()?;
         let name = ServerName::from(std::net::IpAddr::from(address));
-        let mut stream = TlsConnector::from(trusting()).connect(name, stream).await.ok()?;
+        let mut stream =
+            TlsConnector::from(insecure_tls_config()).connect(name, stream).await.ok()?;
         let head = format!(
             "GET {path} HTTP/1.1\r\nHost: {address}:{port}\r\nUser-Agent: kube-probe/1.33\r\n\
              Accept: */*\r\nConnection: close\r\n\r\n"
@@ -55,21 +56,21 @@ pub(super) async fn get(address: Ipv4Addr, port: u16, path: String, limit: Durat
     matches!(timeout(limit, asked).await, Ok(Some(200..400)))
 }
 
-fn trusting() -> Arc<ClientConfig> {
+fn insecure_tls_config() -> Arc<ClientConfig> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let config = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .expect("the provider has the usual versions")
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Trusting(provider)))
+        .with_custom_certificate_verifier(Arc::new(AcceptAnyCertificate(provider)))
         .with_no_client_auth();
     Arc::new(config)
 }
 
 #[derive(Debug)]
-struct Trusting(Arc<CryptoProvider>);
+struct AcceptAnyCertificate(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Trusting {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,
@@ -112,7 +113,7 @@ mod tests {
 
     #[test]
     fn a_state_changes_after_as_many_results_as_its_threshold() {
-        let mut tally = Tally::new(false);
+        let mut tally = ProbeState::new(false);
         for (passed, passes) in
             [(true, true), (false, true), (true, true), (false, true), (false, false)]
         {

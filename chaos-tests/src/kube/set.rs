@@ -9,11 +9,11 @@ use std::sync::Arc;
 use serde_json::Value;
 use tokio::task::AbortHandle;
 
-use super::controller::{self, Revision, Rules, Step, Update, Wanted};
+use super::controller::{self, DesiredState, Revision, RolloutRules, Step, UpdateStrategy};
 use super::discovery::Discovery;
 use super::helm::SetStatus;
 use super::objects::StatefulSet;
-use super::pod::{End, Life, Pod};
+use super::pod::{Pod, PodRuntime, Termination};
 use super::template::Template;
 use super::volumes::{self, PodFields};
 use super::world::{NAMESPACE, World, lock};
@@ -21,7 +21,7 @@ use super::world::{NAMESPACE, World, lock};
 /// The behaviour of a Kubernetes version.
 #[derive(Clone, Debug)]
 pub struct Version {
-    pub rules: Rules,
+    pub rules: RolloutRules,
     /// The zone label of each pod, by ordinal, as Kubernetes 1.35 and later set it. Empty for no
     /// labels.
     pub zones: &'static [&'static str],
@@ -29,7 +29,7 @@ pub struct Version {
 
 impl Default for Version {
     fn default() -> Self {
-        Self { rules: Rules::Before137, zones: &[] }
+        Self { rules: RolloutRules::Before137, zones: &[] }
     }
 }
 
@@ -43,7 +43,7 @@ pub(super) struct Set {
     newest: Revision,
     pub(super) pods: Vec<Arc<Pod>>,
     /// The tasks that run the pods.
-    pub(super) lives: Vec<AbortHandle>,
+    pub(super) pod_tasks: Vec<AbortHandle>,
     /// The number of pods created so far, used to give each a unique address.
     made: usize,
     /// Persistent volume claims whose data is lost. The replacement pod gets an empty volume.
@@ -69,16 +69,16 @@ impl Set {
         self.newest = newest;
     }
 
-    fn wanted(&self, set: &StatefulSet) -> Wanted {
+    fn desired_state(&self, set: &StatefulSet) -> DesiredState {
         let (replicas, update) = (set.replicas, set.update);
-        Wanted { replicas, update, current: self.current, newest: self.newest }
+        DesiredState { replicas, update, current: self.current, newest: self.newest }
     }
 
     pub(super) fn status(&self, world: &World) -> SetStatus {
         let objects = lock(&world.objects);
         let set = objects.set.as_ref().expect("a chart is installed");
-        let seen: Vec<_> = self.pods.iter().map(|pod| pod.seen()).collect();
-        let new = |pod: &&controller::Seen| pod.revision == self.newest && !pod.terminating;
+        let seen: Vec<_> = self.pods.iter().map(|pod| pod.observe()).collect();
+        let new = |pod: &&controller::ObservedPod| pod.revision == self.newest && !pod.terminating;
         // Model `observedGeneration`: the controller is up to date once the applied pod template is
         // its newest revision.
         let observed = self.revisions.get(self.newest).is_some_and(|(template, program)| {
@@ -91,8 +91,8 @@ impl Set {
             ready: seen.iter().filter(|pod| pod.ready).count(),
             updated: seen.iter().filter(new).count(),
             partition: match set.update {
-                Update::OnDelete => None,
-                Update::Rolling { partition, .. } => Some(partition),
+                UpdateStrategy::OnDelete => None,
+                UpdateStrategy::Rolling { partition, .. } => Some(partition),
             },
             current: self.current,
             newest: self.newest,
@@ -105,21 +105,22 @@ impl Set {
         let set = lock(&world.objects).set.clone();
         if let Some(set) = set {
             self.revise(&set.template);
-            let wanted = self.wanted(&set);
-            let seen: Vec<_> = self.pods.iter().map(|pod| pod.seen()).collect();
+            let wanted = self.desired_state(&set);
+            let seen: Vec<_> = self.pods.iter().map(|pod| pod.observe()).collect();
             for step in controller::sync(&wanted, &seen, version.rules) {
-                world.note("controller", &format!("{step:?}"));
+                world.log_event("controller", &format!("{step:?}"));
                 match step {
                     Step::Create { ordinal, revision } => {
-                        let pod = self.make(world, version, &set, ordinal, revision);
-                        let life = tokio::spawn(Arc::clone(&pod).live(Arc::clone(world)));
-                        self.lives.push(life.abort_handle());
+                        let pod = self.create_pod(world, version, &set, ordinal, revision);
+                        let life =
+                            tokio::spawn(Arc::clone(&pod).run_until_deleted(Arc::clone(world)));
+                        self.pod_tasks.push(life.abort_handle());
                         self.pods.push(pod);
                         self.pods.sort_by_key(|pod| pod.ordinal);
                     }
                     Step::Delete { ordinal } => {
                         let mut pods = self.pods.iter().filter(|pod| pod.ordinal == ordinal);
-                        pods.next().expect("it was seen").delete(End::Graceful);
+                        pods.next().expect("it was seen").delete(Termination::Graceful);
                     }
                 }
             }
@@ -130,7 +131,7 @@ impl Set {
         self.discovery.publish(&self.pods, world);
     }
 
-    fn make(
+    fn create_pod(
         &mut self,
         world: &World,
         version: &Version,
@@ -179,7 +180,7 @@ impl Set {
             fields,
             claims,
             number: self.made,
-            life: Life::default(),
+            life: PodRuntime::default(),
         })
     }
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-pub(super) type Texts = BTreeMap<String, String>;
+pub(super) type StringMap = BTreeMap<String, String>;
 
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Template {
@@ -143,7 +143,7 @@ pub(super) enum Hook {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Probe {
     #[serde(flatten)]
-    pub(super) asks: Asks,
+    pub(super) asks: ProbeHandler,
     #[serde(default)]
     pub(super) initial_delay_seconds: u64,
     #[serde(default = "ten")]
@@ -161,7 +161,7 @@ pub(super) struct Probe {
 /// The probe mechanism: `httpGet` or `exec`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) enum Asks {
+pub(super) enum ProbeHandler {
     HttpGet(HttpGet),
     Exec { command: Vec<String> },
 }
@@ -261,7 +261,7 @@ pub(super) struct Metadata {
     #[serde(default)]
     pub(super) name: String,
     #[serde(default)]
-    pub(super) labels: Texts,
+    pub(super) labels: StringMap,
 }
 
 /// A number, or the name of a container's port.

@@ -13,8 +13,8 @@ use std::path::Path;
 use thiserror::Error;
 
 use super::objects::Objects;
-use super::template::{Fields, Keys, Projection, Source, Texts};
-use crate::machine::HERE;
+use super::template::{Fields, Keys, Projection, Source, StringMap};
+use crate::machine::HOST_ADDRESS;
 
 /// The fields of a pod that `fieldRef` can name.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ pub(super) struct PodFields {
     pub(super) namespace: String,
     pub(super) address: String,
     pub(super) node: String,
-    pub(super) labels: Texts,
+    pub(super) labels: StringMap,
 }
 
 impl PodFields {
@@ -37,7 +37,7 @@ impl PodFields {
             "metadata.namespace" => self.namespace.clone(),
             "status.podIP" | "status.podIPs" => self.address.clone(),
             "spec.nodeName" => self.node.clone(),
-            "status.hostIP" => HERE.to_string(),
+            "status.hostIP" => HOST_ADDRESS.to_string(),
             other => panic!("the model has no field {other}"),
         }
     }
@@ -50,7 +50,7 @@ const MODE: u32 = 0o644;
 
 /// A missing object or key. The kubelet waits for it before it starts the container.
 #[derive(Debug, Error)]
-pub(super) enum Missing {
+pub(super) enum MountError {
     #[error("{0} not found")]
     Object(String),
     #[error("{object} has no key {key}")]
@@ -63,7 +63,7 @@ pub(super) fn content(
     source: &Source,
     objects: &Objects,
     pod: &PodFields,
-) -> Result<Option<Files>, Missing> {
+) -> Result<Option<Files>, MountError> {
     let mut files = Files::new();
     match source {
         Source::EmptyDir(_) => return Ok(None),
@@ -91,12 +91,12 @@ pub(super) fn content(
 fn add_keys(
     files: &mut Files,
     keys: &Keys,
-    objects: &BTreeMap<String, Texts>,
+    objects: &BTreeMap<String, StringMap>,
     mode: u32,
-) -> Result<(), Missing> {
+) -> Result<(), MountError> {
     let mode = keys.default_mode.unwrap_or(mode);
     let Some(texts) = objects.get(&keys.name) else {
-        return if keys.optional { Ok(()) } else { Err(Missing::Object(keys.name.clone())) };
+        return if keys.optional { Ok(()) } else { Err(MountError::Object(keys.name.clone())) };
     };
     let Some(items) = &keys.items else {
         files.extend(texts.iter().map(|(key, text)| (key.clone(), (text.clone(), mode))));
@@ -109,7 +109,7 @@ fn add_keys(
             }
             None if keys.optional => {}
             None => {
-                return Err(Missing::Key { object: keys.name.clone(), key: item.key.clone() });
+                return Err(MountError::Key { object: keys.name.clone(), key: item.key.clone() });
             }
         }
     }
@@ -133,9 +133,9 @@ pub(super) fn write(folder: &Path, files: &Files, group: Option<u32>, number: us
         let file = made.join(path);
         fs::create_dir_all(file.parent().expect("it is in a folder")).expect("made");
         fs::write(&file, text).expect("written");
-        own(&file, group, *mode);
+        set_ownership(&file, group, *mode);
     }
-    own(&made, group, 0o755);
+    set_ownership(&made, group, 0o755);
     let data = folder.join("..data");
     let before = fs::read_link(&data).ok();
     let link = folder.join("..data_tmp");
@@ -163,7 +163,7 @@ pub(super) fn write(folder: &Path, files: &Files, group: Option<u32>, number: us
 
 /// Gives the file to root and the pod's `fsGroup` and makes it group-readable, like the kubelet's
 /// `SetVolumeOwnership`.
-fn own(path: &Path, group: Option<u32>, mode: u32) {
+fn set_ownership(path: &Path, group: Option<u32>, mode: u32) {
     let mode = if group.is_some() { mode | 0o040 } else { mode };
     fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("its mode can be set");
     // Only root may change the owner, and this module's unit test also runs without root.

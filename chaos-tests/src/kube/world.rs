@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use super::objects::Objects;
-use super::template::{KeyRef, Texts};
+use super::template::{KeyRef, StringMap};
 use crate::machine::Machine;
 
 pub const NAMESPACE: &str = "kms";
@@ -29,13 +29,13 @@ impl World {
         for name in ["bin", "claims", "etc", "exec", "logs", "operator", "pods", "requests"] {
             fs::create_dir(folder.join(name)).expect("a folder can be made");
         }
-        furnish(&folder);
+        populate_etc(&folder);
         Self { machine, folder, objects: Mutex::default(), began: Instant::now() }
     }
 
     pub(super) fn text(
         &self,
-        of: impl Fn(&Objects) -> &BTreeMap<String, Texts>,
+        of: impl Fn(&Objects) -> &BTreeMap<String, StringMap>,
         KeyRef { name, key, optional }: &KeyRef,
     ) -> Option<String> {
         let text = of(&lock(&self.objects)).get(name).and_then(|texts| texts.get(key)).cloned();
@@ -48,7 +48,7 @@ impl World {
     }
 
     /// Logs an event, as `kubectl get events` would show it.
-    pub(super) fn note(&self, who: &str, what: &str) {
+    pub(super) fn log_event(&self, who: &str, what: &str) {
         let mut log = File::options().create(true).append(true).open(self.log("events"));
         if let Ok(log) = &mut log {
             let _ =
@@ -58,7 +58,7 @@ impl World {
 }
 
 /// Creates the files that pods see in `/etc`.
-fn furnish(folder: &Path) {
+fn populate_etc(folder: &Path) {
     let etc = folder.join("etc");
     for (name, text) in [
         ("hosts", "127.0.0.1 localhost\n"),

@@ -29,12 +29,12 @@ impl Value {
 
 /// The keys and ciphertexts that the cluster acknowledged, all of which must stay usable.
 #[derive(Debug, Default)]
-pub struct Ledger {
+pub struct AcknowledgedData {
     keys: Mutex<Vec<String>>,
     values: Mutex<Vec<Value>>,
 }
 
-impl Ledger {
+impl AcknowledgedData {
     pub fn keys(&self) -> Vec<String> {
         self.keys.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }

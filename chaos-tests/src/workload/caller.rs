@@ -13,17 +13,17 @@ use wire::{Bytes64, Ciphertext, Code, CreateKey, Decrypt, Encrypt, Key, KeyState
 
 use super::acknowledged::Value;
 use crate::dev_cluster::DevCluster;
-use crate::history::{Action, Answer, Operation, Outcome, Phase, Recorder};
+use crate::history::{Action, ObservedResponse, Operation, Outcome, Phase, Recorder};
 use crate::random::Random;
 
 /// A cluster that workloads can connect to, whether it runs as local processes or in containers.
-pub trait Called {
+pub trait WorkloadTarget {
     /// Returns a new client for all nodes with the given per-attempt timeout. Create one for each
     /// caller, because clones share connections.
     fn client_with(&self, attempt: Duration) -> Client;
 }
 
-impl Called for DevCluster {
+impl WorkloadTarget for DevCluster {
     fn client_with(&self, attempt: Duration) -> Client {
         self.client_with(attempt)
     }
@@ -38,11 +38,16 @@ pub struct Caller {
     pub random: Random,
 }
 
-const ATTEMPT: Duration = Duration::from_secs(4);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Caller {
-    pub fn new(cluster: &impl Called, number: u32, recorder: Arc<Recorder>, seed: u64) -> Self {
-        let client = cluster.client_with(ATTEMPT).with_deadline(ATTEMPT);
+    pub fn new(
+        cluster: &impl WorkloadTarget,
+        number: u32,
+        recorder: Arc<Recorder>,
+        seed: u64,
+    ) -> Self {
+        let client = cluster.client_with(ATTEMPT_TIMEOUT).with_deadline(ATTEMPT_TIMEOUT);
         let nodes = (0..client.addresses().len()).map(|node| client.pinned(node)).collect();
         Self { number, nodes, recorder, random: Random::new(seed ^ (u64::from(number) << 40)) }
     }
@@ -54,7 +59,7 @@ impl Caller {
 
     pub async fn create(&self, node: usize, key: &str) -> Outcome {
         let body = CreateKey { name: key.to_owned(), ..CreateKey::default() };
-        self.call(node, key, Action::Create, post("", &body), |key| told(&key)).await
+        self.call(node, key, Action::Create, post("", &body), |key| observed_key(&key)).await
     }
 
     /// Reads or changes an existing key or version.
@@ -74,9 +79,11 @@ impl Caller {
             }
         };
         if let Action::EnableVersion(_) | Action::DisableVersion(_) = action {
-            return self.call(node, key, action, request, |_: wire::Version| Answer::Done).await;
+            return self
+                .call(node, key, action, request, |_: wire::Version| ObservedResponse::Done)
+                .await;
         }
-        self.call(node, key, action, request, |key| told(&key)).await
+        self.call(node, key, action, request, |key| observed_key(&key)).await
     }
 
     pub async fn encrypt(
@@ -85,14 +92,14 @@ impl Caller {
         key: &str,
         len: usize,
     ) -> (Outcome, Option<Value>) {
-        let seed = self.random.draw();
+        let seed = self.random.next_u64();
         let aad: Bytes64 = key.to_owned().into_bytes().into();
         let item =
             Encrypt { plaintext: Value::plaintext(seed, len).into(), aad, ..Encrypt::default() };
         let mut value = None;
         let keep = |Ciphertext { ciphertext: Bytes64(ciphertext), version, .. }| {
             value = Some(Value { key: key.to_owned(), version, ciphertext, seed, len });
-            Answer::Used { version }
+            ObservedResponse::Used { version }
         };
         (
             self.call(node, key, Action::Encrypt, post(&format!("/{key}/encrypt"), &item), keep)
@@ -110,9 +117,9 @@ impl Caller {
         let compare = |opened: Plaintext| {
             let expected = Value::plaintext(value.seed, value.len);
             if opened.plaintext.expose(|bytes| bytes == expected) {
-                Answer::Used { version: opened.version }
+                ObservedResponse::Used { version: opened.version }
             } else {
-                Answer::Wrong("other bytes than were encrypted".into())
+                ObservedResponse::Wrong("other bytes than were encrypted".into())
             }
         };
         let request = post(&format!("/{}/decrypt", value.key), &item);
@@ -125,7 +132,7 @@ impl Caller {
         key: &str,
         action: Action,
         request: Request,
-        answer: impl FnOnce(T) -> Answer,
+        answer: impl FnOnce(T) -> ObservedResponse,
     ) -> Outcome {
         let called = self.recorder.now();
         let response = self.nodes[node].send(request).await;
@@ -152,19 +159,21 @@ fn post(below_keys: &str, body: &impl Serialize) -> Request {
 }
 
 /// Classifies the result of one attempt as a success, a definite failure or unknown.
-fn outcome<T>(result: Result<T, Error>, answer: impl FnOnce(T) -> Answer) -> Outcome {
+fn outcome<T>(result: Result<T, Error>, answer: impl FnOnce(T) -> ObservedResponse) -> Outcome {
     match result {
         Ok(value) => Outcome::Ok(answer(value)),
         Err(Error::Problem(problem)) if problem.code == Code::OutcomeUnknown => Outcome::Unknown,
         Err(Error::Problem(problem)) => Outcome::Refused(problem.code.as_str().to_owned()),
         Err(Error::Unreachable { maybe_done: true, .. }) => Outcome::Unknown,
         Err(Error::Unreachable { .. }) => Outcome::Refused("unreachable".to_owned()),
-        Err(error @ Error::Protocol { .. }) => Outcome::Ok(Answer::Wrong(error.to_string())),
+        Err(error @ Error::Protocol { .. }) => {
+            Outcome::Ok(ObservedResponse::Wrong(error.to_string()))
+        }
         Err(error @ Error::Local(_)) => panic!("{error}"),
     }
 }
 
-fn told(key: &Key) -> Answer {
+fn observed_key(key: &Key) -> ObservedResponse {
     let phase = match key.state {
         KeyState::Enabled => Phase::Enabled,
         KeyState::Disabled => Phase::Disabled,
@@ -175,7 +184,9 @@ fn told(key: &Key) -> Answer {
         | KeyState::Suspended
         | KeyState::Deactivated
         | KeyState::Compromised
-        | KeyState::Unknown => return Answer::Wrong(format!("the state of key {}", key.name)),
+        | KeyState::Unknown => {
+            return ObservedResponse::Wrong(format!("the state of key {}", key.name));
+        }
     };
-    Answer::Key { phase, primary: key.primary_version }
+    ObservedResponse::Key { phase, primary: key.primary_version }
 }

@@ -9,13 +9,13 @@ use crate::random::Random;
 
 /// The keys currently in use by the workload, and ciphertexts produced with them.
 #[derive(Debug)]
-pub(super) struct Board {
-    places: Mutex<Vec<Place>>,
+pub(super) struct KeyPool {
+    entries: Mutex<Vec<PoolEntry>>,
     values: Mutex<BTreeMap<String, Vec<Value>>>,
 }
 
 #[derive(Debug, Default)]
-struct Place {
+struct PoolEntry {
     generation: u32,
     uses: u32,
 }
@@ -24,22 +24,22 @@ struct Place {
 /// linearizability is expensive.
 const OPERATIONS_PER_KEY: u32 = 300;
 
-impl Board {
+impl KeyPool {
     pub(super) fn new(keys: usize) -> Self {
-        let places = (0..keys).map(|_| Place::default()).collect();
-        Self { places: Mutex::new(places), values: Mutex::default() }
+        let entries = (0..keys).map(|_| PoolEntry::default()).collect();
+        Self { entries: Mutex::new(entries), values: Mutex::default() }
     }
 
     /// Picks a random key name, and returns whether the caller must create the key first.
     pub(super) fn take(&self, random: &mut Random) -> (String, bool) {
-        let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
-        let number = random.index(places.len());
-        let place = &mut places[number];
-        if place.uses >= OPERATIONS_PER_KEY {
-            *place = Place { generation: place.generation + 1, uses: 0 };
+        let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let number = random.index(entries.len());
+        let entry = &mut entries[number];
+        if entry.uses >= OPERATIONS_PER_KEY {
+            *entry = PoolEntry { generation: entry.generation + 1, uses: 0 };
         }
-        place.uses += 1;
-        (format!("storm-{number}-{}", place.generation), place.uses == 1)
+        entry.uses += 1;
+        (format!("storm-{number}-{}", entry.generation), entry.uses == 1)
     }
 
     pub(super) fn keep(&self, value: Value) {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use chaos_tests::dev_cluster::DevCluster;
 use chaos_tests::history::{Action, History, Outcome};
-use chaos_tests::workload::{Called, Load};
+use chaos_tests::workload::{Load, WorkloadTarget};
 use chaos_tests::{checker, revocation};
 use model_types::LongWait;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -100,8 +100,12 @@ pub(crate) async fn until_status(
 
 /// Saves the history and runs the linearizability and revocation checkers on it. An inconclusive
 /// result fails the test.
-pub(crate) fn judge(story: &str, seed: u64, history: &History) -> revocation::Judgement {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{story}-{seed}.jsonl"));
+pub(crate) fn check_history(
+    test_name: &str,
+    seed: u64,
+    history: &History,
+) -> revocation::RevocationReport {
+    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{test_name}-{seed}.jsonl"));
     history.save(&path).expect("the history can be kept");
     let search = checker::check(history, Duration::from_secs(30));
     let rule = revocation::check(history);
@@ -121,13 +125,13 @@ pub(crate) fn judge(story: &str, seed: u64, history: &History) -> revocation::Ju
 
 /// Reads back the acknowledged keys and ciphertexts through every node, and returns the number of
 /// failures. A nonzero `latest` checks only that many of the newest of each.
-pub(crate) async fn lost(cluster: &impl Called, load: &Load, latest: usize) -> usize {
+pub(crate) async fn count_lost(cluster: &impl WorkloadTarget, load: &Load, latest: usize) -> usize {
     fn tail<T>(mut items: Vec<T>, latest: usize) -> Arc<Vec<T>> {
         let skip = if latest == 0 { 0 } else { items.len().saturating_sub(latest) };
         Arc::new(items.split_off(skip))
     }
-    let keys = tail(load.ledger.keys(), latest);
-    let values = tail(load.ledger.values(), latest);
+    let keys = tail(load.acknowledged.keys(), latest);
+    let values = tail(load.acknowledged.values(), latest);
     let nodes = cluster.client_with(Duration::from_secs(5)).addresses().len();
     let work = Arc::new(AtomicUsize::new(0));
     let mut readers = JoinSet::new();

@@ -23,10 +23,10 @@ use client::{Client, Place, Request};
 use wire::{AuditEntries, AuditEntry, AuditStatus, Time};
 
 use self::batch::describe_keys;
-use self::failover::from_any;
+use self::failover::read_from_any_node;
 use crate::display::output::{facts, notice, or_dash, rows, write};
 use crate::display::page::Page;
-use crate::{Failure, Global, display::printable, display::tip, input::values};
+use crate::{CliError, GlobalOptions, display::printable, display::tip, input::values};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -84,7 +84,7 @@ pub struct Search {
     #[arg(long)]
     action: Option<String>,
     /// Filter by the outcome of the request
-    #[arg(long, value_parser = merkle_log::Outcome::WORDS)]
+    #[arg(long, value_parser = merkle_log::Outcome::NAMES)]
     outcome: Option<String>,
     /// Filter by operation id, which all retries of a request share
     #[arg(long)]
@@ -103,7 +103,7 @@ pub struct Search {
     limit: std::num::NonZeroUsize,
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = || global.client();
     match command {
         Command::Status { check } => {
@@ -119,7 +119,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
                     it.at.to_string(),
                     it.action.clone(),
                     describe_keys(&it.keys),
-                    ending(it),
+                    describe_outcome(it),
                     it.principal.clone(),
                 ]
             };
@@ -130,11 +130,13 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
             .when_empty("no records match")
         }),
         Command::Show { leaf, proof: true } => {
-            let proof = from_any(&client()?, async |node| node.audit_proof(leaf).await).await?;
+            let proof =
+                read_from_any_node(&client()?, async |node| node.audit_proof(leaf).await).await?;
             write(printable::lines(&proof).as_bytes())
         }
         Command::Show { leaf, proof: false } => {
-            let found = from_any(&client()?, async |node| node.audit_entry(leaf).await).await?;
+            let found =
+                read_from_any_node(&client()?, async |node| node.audit_entry(leaf).await).await?;
             global.show(&found, entry)
         }
         Command::Tag { text } => {
@@ -158,7 +160,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
 }
 
 impl Search {
-    async fn principal(&self, client: &Client) -> Result<Option<String>, Failure> {
+    async fn principal(&self, client: &Client) -> Result<Option<String>, CliError> {
         let Some(given) = &self.principal else { return Ok(None) };
         filter::resolve_principal(client, given).await.map(Some)
     }
@@ -177,12 +179,12 @@ impl Search {
         }
     }
 
-    async fn run(&self, client: &Client, global: &Global) -> Result<AuditEntries, Failure> {
+    async fn run(&self, client: &Client, global: &GlobalOptions) -> Result<AuditEntries, CliError> {
         if self.from.zip(self.to).is_some_and(|(from, to)| from > to) {
-            return Err(Failure::local("`--from` is later than `--to`"));
+            return Err(CliError::local("`--from` is later than `--to`"));
         }
         let principal = self.principal(client).await.map_err(|failure| {
-            tip::at(failure, &Place::Namespace, "--namespace, or give its id", global)
+            tip::for_scope(failure, &Place::Namespace, "--namespace, or give its id", global)
         })?;
         let mut all = AuditEntries { entries: Vec::new(), next_page_token: None };
         while let left @ 1.. = self.limit.get().saturating_sub(all.entries.len()) {
@@ -198,7 +200,8 @@ impl Search {
                 ("page_size", Some(left.min(wire::PAGE_SIZE_MAX as usize).to_string())),
                 ("page_token", all.next_page_token.take()),
             ];
-            let page = from_any(client, async |node| node.audit_entries(&query).await).await?;
+            let page =
+                read_from_any_node(client, async |node| node.audit_entries(&query).await).await?;
             all.entries.extend(page.entries);
             all.next_page_token = page.next_page_token;
             if all.next_page_token.is_none() {
@@ -215,7 +218,7 @@ impl Search {
 
 /// Streams audit records to stdout. The server closes a stream after a few minutes or when the node
 /// stops, so this reconnects and resumes after the last complete line.
-async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
+async fn tail(client: &Client, after: Option<u64>) -> Result<(), CliError> {
     let size = match client.namespace_name() {
         Some(_) => None,
         // An auditor of only the `default` namespace is not allowed to read the log's status.
@@ -235,19 +238,21 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
         (None, Some(size)) => size.saturating_sub(1),
         (None, None) => {
             let query = [("page_size", Some("1".to_owned()))];
-            let newest = from_any(client, async |node| node.audit_entries(&query).await).await?;
+            let newest =
+                read_from_any_node(client, async |node| node.audit_entries(&query).await).await?;
             newest.entries.first().map_or(0, |entry| entry.leaf)
         }
     };
     loop {
         let request = || Request::get("/v1/audit/tail").query("after_leaf", last);
-        let mut stream = from_any(client, async |node| node.download(request()).await).await?;
+        let mut stream =
+            read_from_any_node(client, async |node| node.download(request()).await).await?;
         let mut unread = Vec::new();
         while let Ok(Some(piece)) = stream.next().await {
             unread.extend_from_slice(&piece);
             let whole = unread.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
             for line in String::from_utf8_lossy(unread.drain(..whole).as_slice()).lines() {
-                let leaf = serde_json::from_str::<AuditEntry>(line).map_err(Failure::local)?.leaf;
+                let leaf = serde_json::from_str::<AuditEntry>(line).map_err(CliError::local)?.leaf;
                 // Gaps are normal when tailing one namespace, so only warn when tailing the whole
                 // log.
                 if size.is_some() && leaf.saturating_sub(last) > 1 {
@@ -256,7 +261,7 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
                 last = leaf;
                 match writeln!(std::io::stdout(), "{}", printable::json(line)) {
                     Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => return Ok(()),
-                    written => written.map_err(Failure::local)?,
+                    written => written.map_err(CliError::local)?,
                 }
             }
         }
@@ -264,7 +269,7 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
     }
 }
 
-fn check_status(log: &AuditStatus) -> Result<(), Failure> {
+fn check_status(log: &AuditStatus) -> Result<(), CliError> {
     let mut problems =
         Vec::from_iter((log.state != "ok").then(|| format!("the audit log is {}", log.state)));
     let nodes = log.nodes.iter().filter(|it| !it.complete);
@@ -273,7 +278,7 @@ fn check_status(log: &AuditStatus) -> Result<(), Failure> {
     problems.extend(sinks.map(|it| format!("the sink {} is failing", it.id)));
     let witnesses = log.witnesses.iter().filter(|it| it.failure.is_some());
     problems.extend(witnesses.map(|it| format!("the witness {} is failing", it.name)));
-    if problems.is_empty() { Ok(()) } else { Err(Failure::Unfit(problems.join("; "))) }
+    if problems.is_empty() { Ok(()) } else { Err(CliError::Rejected(problems.join("; "))) }
 }
 
 fn status(log: &AuditStatus) -> Page {
@@ -321,7 +326,7 @@ fn entry(it: &AuditEntry) -> Page {
         ("leaf", it.leaf.to_string()),
         ("at", it.at.to_string()),
         ("action", it.action.clone()),
-        ("outcome", ending(it)),
+        ("outcome", describe_outcome(it)),
         ("principal", it.principal.clone()),
         ("keys", describe_keys(&it.keys)),
         ("aad", it.aad.clone().unwrap_or_default()),
@@ -342,7 +347,7 @@ fn entry(it: &AuditEntry) -> Page {
     facts(all.into_iter().filter(|(_, value)| !value.is_empty()))
 }
 
-fn ending(entry: &AuditEntry) -> String {
+fn describe_outcome(entry: &AuditEntry) -> String {
     entry
         .reason
         .as_ref()

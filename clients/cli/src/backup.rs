@@ -10,15 +10,15 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueHint};
 use crypto::backup::{Identities, Recipient};
 use crypto::sign::OperatorKey;
-use crypto::signed::{Signed, TOMBSTONES};
+use crypto::signed::{SignedStatement, TOMBSTONES};
 use tokio::runtime::Handle;
 use wire::MakeBackup;
 
 use crate::display::output::notice;
 use crate::display::progress::progress;
-use crate::display::target::{STANDARD, Target};
+use crate::display::target::{OutputTarget, STDIO_PATH};
 use crate::operations::file::transfer;
-use crate::{Failure, Global, kit};
+use crate::{CliError, GlobalOptions, kit};
 
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -26,7 +26,7 @@ pub struct Backup {
     #[command(subcommand)]
     pub command: Option<Command>,
     #[command(flatten)]
-    take: Take,
+    take: CreateOptions,
 }
 
 #[derive(Debug, Subcommand)]
@@ -58,7 +58,7 @@ pub struct Verify {
 }
 
 #[derive(Args, Debug)]
-struct Take {
+struct CreateOptions {
     /// A public key to encrypt for: `age1...`, or raw X25519 in base64; repeat it for each
     #[arg(long = "recipient", short = 'r', value_name = "KEY")]
     recipients: Vec<String>,
@@ -66,7 +66,7 @@ struct Take {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     recipients_file: Option<PathBuf>,
     /// The file to write, `-` for stdout
-    #[arg(long, default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(long, default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     out: PathBuf,
     /// Replace an existing file
     #[arg(long, short)]
@@ -80,29 +80,29 @@ pub struct Tombstones {
         hide_env_values = true, value_name = "FILE", value_hint = ValueHint::FilePath)]
     operator_keys: Vec<PathBuf>,
     /// The file to write, `-` for stdout
-    #[arg(long, default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(long, default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     out: PathBuf,
     /// Replace an existing file
     #[arg(long, short)]
     force: bool,
 }
 
-pub(crate) async fn run(backup: Backup, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(backup: Backup, global: &GlobalOptions) -> Result<(), CliError> {
     match backup.command {
         None => take(backup.take, global).await,
         Some(Command::Keygen { out }) => keygen(&out),
         Some(Command::Tombstones(tombstones)) => sign_tombstones(tombstones, global).await,
         Some(Command::Verify(_)) => {
-            Err(Failure::local("this program cannot open a backup: use `strongroom`"))
+            Err(CliError::local("this program cannot open a backup: use `strongroom`"))
         }
     }
 }
 
-async fn take(take: Take, global: &Global) -> Result<(), Failure> {
+async fn take(take: CreateOptions, global: &GlobalOptions) -> Result<(), CliError> {
     let recipients = recipients(&take)?;
-    let target = Target::open(&take.out, 0o600, take.force)?;
+    let target = OutputTarget::open(&take.out, 0o600, take.force)?;
     if target.is_terminal() {
-        return Err(Failure::local("a backup cannot go to a terminal: name a file with --out"));
+        return Err(CliError::local("a backup cannot go to a terminal: name a file with --out"));
     }
     let mut download = global.client()?.backup(&MakeBackup { recipients }).await?;
     let (node, index) = (download.head().node.clone(), download.head().index);
@@ -110,7 +110,7 @@ async fn take(take: Take, global: &Global) -> Result<(), Failure> {
     let runtime = Handle::current();
     transfer(target, bar, move |target, bar| {
         while let Some(piece) = runtime.block_on(download.next())? {
-            target.write_all(&piece).map_err(Failure::local)?;
+            target.write_all(&piece).map_err(CliError::local)?;
             bar.inc(piece.len() as u64);
         }
         Ok(())
@@ -122,37 +122,37 @@ async fn take(take: Take, global: &Global) -> Result<(), Failure> {
 }
 
 /// Parses the backup's recipient keys, so that mistakes are caught before contacting the cluster.
-fn recipients(take: &Take) -> Result<Vec<String>, Failure> {
+fn recipients(take: &CreateOptions) -> Result<Vec<String>, CliError> {
     let mut texts: Vec<(String, String)> = take
         .recipients
         .iter()
         .map(|text| ("--recipient".to_owned(), text.trim().to_owned()))
         .collect();
     if let Some(path) = &take.recipients_file {
-        let text = files::read_text(path).map_err(Failure::unread)?;
+        let text = files::read_text(path).map_err(CliError::unreadable)?;
         let place = |at| format!("{}:{at}", path.display());
         texts.extend(files::entries(&text).map(|(at, entry)| (place(at), entry.to_owned())));
     }
     if texts.is_empty() {
-        return Err(Failure::local("a backup needs --recipient or --recipients-file"));
+        return Err(CliError::local("a backup needs --recipient or --recipients-file"));
     }
     let parse = |(place, text): (String, String)| {
         let recipient: Recipient =
-            text.parse().map_err(|error| Failure::local(format_args!("{place}: {error}")))?;
+            text.parse().map_err(|error| CliError::local(format_args!("{place}: {error}")))?;
         Ok(recipient.to_string())
     };
     texts.into_iter().map(parse).collect()
 }
 
-fn keygen(out: &Path) -> Result<(), Failure> {
-    if out.as_os_str() == STANDARD {
-        return Err(Failure::local("name a file for the private key with --out"));
+fn keygen(out: &Path) -> Result<(), CliError> {
+    if out.as_os_str() == STDIO_PATH {
+        return Err(CliError::local("name a file for the private key with --out"));
     }
     let identities = Identities::generate();
     // Never overwrite an existing file: it may hold the only key to a backup.
-    let mut target = Target::create(out, 0o600)?;
+    let mut target = OutputTarget::create(out, 0o600)?;
     let written = target.write_all(identities.to_file().as_bytes());
-    written.and_then(|()| target.finish()).map_err(Failure::local)?;
+    written.and_then(|()| target.finish()).map_err(CliError::local)?;
     notice(format!(
         "keep {} away from the cluster: it opens every backup for this public key",
         out.display()
@@ -160,19 +160,19 @@ fn keygen(out: &Path) -> Result<(), Failure> {
     crate::display::output::print(&identities.recipients()[0].to_string())
 }
 
-async fn sign_tombstones(tombstones: Tombstones, global: &Global) -> Result<(), Failure> {
+async fn sign_tombstones(tombstones: Tombstones, global: &GlobalOptions) -> Result<(), CliError> {
     let Tombstones { operator_keys, out, force } = tombstones;
     let keys = kit::operator_keys(&operator_keys)?;
-    let mut target = Target::open(&out, 0o644, force)?;
+    let mut target = OutputTarget::open(&out, 0o644, force)?;
     let client = global.client()?;
     let forbidden = client.tombstones().await?;
-    let statement = serde_json::to_vec(&forbidden).map_err(Failure::local)?;
-    let mut signed = Signed::new(TOMBSTONES, statement);
+    let statement = serde_json::to_vec(&forbidden).map_err(CliError::local)?;
+    let mut signed = SignedStatement::new(TOMBSTONES, statement);
     for key in &keys {
         signed.sign(key);
     }
     let written = target.write_all(signed.to_text().as_bytes());
-    written.and_then(|()| target.finish()).map_err(Failure::local)?;
+    written.and_then(|()| target.finish()).map_err(CliError::local)?;
     notice(format!(
         "{} keys and versions are restricted, disabled or destroyed at index {}",
         forbidden.tombstones.len(),
@@ -207,10 +207,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("recipients");
         let key = Identities::generate().recipients()[0].to_string();
-        let take = |recipients: &[&str], file: Option<&Path>| Take {
+        let take = |recipients: &[&str], file: Option<&Path>| CreateOptions {
             recipients: recipients.iter().map(ToString::to_string).collect(),
             recipients_file: file.map(Path::to_path_buf),
-            out: STANDARD.into(),
+            out: STDIO_PATH.into(),
             force: false,
         };
         fs::write(&file, format!("\u{feff}# ours\r\n\r\n {key} # of the safe\r\n")).unwrap();
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_pair_is_made_once_for_its_owner_alone() {
+    fn keygen_writes_an_owner_only_file_and_never_overwrites() {
         use std::os::unix::fs::PermissionsExt;
         let directory = tempfile::tempdir().unwrap();
         let out = directory.path().join("identity");

@@ -22,7 +22,7 @@ use wire::{Bytes64, CreateKey, Decrypt, Encrypt, PLAINTEXT_MAX, SecretBase64};
 
 use crate::display::output::facts;
 use crate::display::page::Page;
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Clone, Debug)]
 pub struct Bench {
@@ -63,7 +63,7 @@ enum Operation {
 }
 
 #[derive(Debug, Serialize)]
-struct Report {
+struct BenchReport {
     operation: Operation,
     mode: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -90,14 +90,14 @@ struct Latency {
 }
 
 /// The results of one connection.
-struct Tally {
+struct ConnectionStats {
     latency_us: Histogram<u64>,
     errors: BTreeMap<String, u64>,
 }
 
-pub(crate) async fn run(bench: Bench, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(bench: Bench, global: &GlobalOptions) -> Result<(), CliError> {
     if bench.size > PLAINTEXT_MAX {
-        return Err(Failure::local(format_args!("--size must be at most {PLAINTEXT_MAX} bytes")));
+        return Err(CliError::local(format_args!("--size must be at most {PLAINTEXT_MAX} bytes")));
     }
     crate::warn_if_unoptimized();
     let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
@@ -109,19 +109,19 @@ pub(crate) async fn run(bench: Bench, global: &Global) -> Result<(), Failure> {
             .worker_threads(threads)
             .enable_all()
             .build()
-            .map_err(Failure::local)?;
+            .map_err(CliError::local)?;
         runtime.block_on(measure(options, &shared))
     });
-    let (tally, elapsed) = worker.await.map_err(Failure::local)??;
+    let (tally, elapsed) = worker.await.map_err(CliError::local)??;
     let requests = tally.latency_us.len();
     if requests == 0
         && let Some((error, _)) = tally.errors.first_key_value()
     {
-        return Err(Failure::local(format_args!("no request succeeded: {error}")));
+        return Err(CliError::local(format_args!("no request succeeded: {error}")));
     }
     let seconds = elapsed.as_secs_f64();
     let at = |quantile| tally.latency_us.value_at_quantile(quantile);
-    let report = Report {
+    let report = BenchReport {
         operation: bench.operation,
         mode: if bench.rate.is_some() { "open" } else { "closed" },
         rate: bench.rate,
@@ -143,19 +143,22 @@ pub(crate) async fn run(bench: Bench, global: &Global) -> Result<(), Failure> {
         },
         errors: tally.errors,
     };
-    global.show(&report, Report::table)
+    global.show(&report, BenchReport::table)
 }
 
 /// The requests to send. They are prepared in advance to keep client-side work out of the
 /// measurement.
-enum Load {
+enum Workload {
     /// The same request each time.
     Same(Request),
     /// Each request creates a new key whose name has this prefix.
     Creates(String),
 }
 
-async fn measure(bench: Bench, global: &Global) -> Result<(Tally, Duration), Failure> {
+async fn measure(
+    bench: Bench,
+    global: &GlobalOptions,
+) -> Result<(ConnectionStats, Duration), CliError> {
     let builder = global.builder()?.http1_only();
     let first = global.build(builder.clone())?;
     let load = Arc::new(prepare(&bench, &first).await?);
@@ -180,10 +183,10 @@ async fn measure(bench: Bench, global: &Global) -> Result<(Tally, Duration), Fai
             })
         })
         .collect();
-    let mut all = Tally::new();
+    let mut all = ConnectionStats::new();
     for worker in workers {
-        let tally = worker.await.map_err(Failure::local)?;
-        all.latency_us.add(&tally.latency_us).map_err(Failure::local)?;
+        let tally = worker.await.map_err(CliError::local)?;
+        all.latency_us.add(&tally.latency_us).map_err(CliError::local)?;
         for (error, count) in tally.errors {
             *all.errors.entry(error).or_default() += count;
         }
@@ -193,12 +196,12 @@ async fn measure(bench: Bench, global: &Global) -> Result<(Tally, Duration), Fai
     Ok((all, elapsed))
 }
 
-async fn prepare(bench: &Bench, client: &Client) -> Result<Load, Failure> {
+async fn prepare(bench: &Bench, client: &Client) -> Result<Workload, CliError> {
     let mut random = [0; 6];
-    crypto::random(&mut random).map_err(Failure::local)?;
+    crypto::random(&mut random).map_err(CliError::local)?;
     let name = format!("bench-{}", hex::encode(random));
     if bench.operation == Operation::Create {
-        return Ok(Load::Creates(name));
+        return Ok(Workload::Creates(name));
     }
     let key = if let Some(key) = &bench.key {
         key.clone()
@@ -211,7 +214,7 @@ async fn prepare(bench: &Bench, client: &Client) -> Result<Load, Failure> {
         scheme: None,
         version: None,
     };
-    Ok(Load::Same(match bench.operation {
+    Ok(Workload::Same(match bench.operation {
         Operation::Encrypt => Request::usage(format!("/v1/keys/{key}/encrypt")).json(&item())?,
         Operation::Decrypt => {
             let ciphertext = client.encrypt(&key, &item()).await?.ciphertext;
@@ -253,17 +256,17 @@ fn due_after(ticket: u64, rate: NonZeroU64) -> Duration {
 
 async fn work(
     client: &Client,
-    load: &Load,
+    load: &Workload,
     index: usize,
     schedule: &Schedule,
     measured: std::ops::Range<Instant>,
-) -> Tally {
-    let mut tally = Tally::new();
+) -> ConnectionStats {
+    let mut tally = ConnectionStats::new();
     for nth in 0_u64.. {
         let Some(since) = schedule.next(measured.end).await else { break };
         let answer = match load {
-            Load::Same(request) => client.send(request.clone()).await,
-            Load::Creates(prefix) => create(client, format!("{prefix}-{index}-{nth}")).await,
+            Workload::Same(request) => client.send(request.clone()).await,
+            Workload::Creates(prefix) => create(client, format!("{prefix}-{index}-{nth}")).await,
         };
         if since < measured.start {
             continue;
@@ -289,7 +292,7 @@ async fn create(client: &Client, name: String) -> Result<Response, Error> {
     client.send(Request::new(Method::POST, "/v1/keys", Repeat::Never).json(&body)?).await
 }
 
-impl Tally {
+impl ConnectionStats {
     fn new() -> Self {
         let latency_us = Histogram::new_with_bounds(1, 120_000_000, 3)
             .expect("three digits over two minutes fit a histogram");
@@ -301,7 +304,7 @@ impl Tally {
     }
 }
 
-impl Report {
+impl BenchReport {
     fn table(&self) -> Page {
         let ms = |us: u64| format!("{}.{:03} ms", us / 1_000, us % 1_000);
         let errors: Vec<_> =

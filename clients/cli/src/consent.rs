@@ -8,18 +8,19 @@ use crypto::sign::OperatorKey;
 use model_types::{ClusterId, Lineage, Span, Time};
 use serde::{Deserialize, Serialize};
 use trust::signature::SETTINGS;
-use trust::{Loosening, SettingsStatement};
+use trust::{SafeguardOverride, SettingsStatement};
 use wire::{Bytes64, Code, Patch, SettingsPatch};
 
 use crate::display::output::notice;
-use crate::{Failure, display::target, kit};
+use crate::{CliError, display::target, kit};
 
 /// How long signatures stay valid: one hour less than the cluster's maximum, to allow for clock
 /// skew.
-pub const VALID: Span = Span(SettingsStatement::VALID_MAX.0 - Span::from_hours(1).0);
+pub const SIGNATURE_VALIDITY: Span =
+    Span(SettingsStatement::VALIDITY_MAX.0 - Span::from_hours(1).0);
 
 #[derive(Args, Debug)]
-pub(crate) struct Signers {
+pub(crate) struct SignerOptions {
     /// An operator's private key, for a change that needs signatures; repeat for each signer on
     /// this machine
     #[arg(
@@ -37,17 +38,17 @@ pub(crate) struct Signers {
     pub(crate) change: Option<PathBuf>,
 }
 
-impl Signers {
+impl SignerOptions {
     /// Returns whether retrying with operator signatures could succeed. The key files are read only
     /// if so.
-    pub(crate) fn may_overcome(&self, refusal: &client::Error) -> bool {
+    pub(crate) fn can_retry_signed(&self, refusal: &client::Error) -> bool {
         refusal.code() == Some(Code::Forbidden) && !self.operator_keys.is_empty()
     }
 
     /// Tells the user how to add more signatures if the request was still denied.
     pub(crate) fn advise(&self, refusal: &client::Error) {
         match &self.change {
-            _ if !self.may_overcome(refusal) => {}
+            _ if !self.can_retry_signed(refusal) => {}
             Some(file) => notice(format!(
                 "signed in {}; the other operators must run the same command with this file",
                 file.display()
@@ -60,7 +61,7 @@ impl Signers {
 /// The content of the `--change` file, which operators pass around to collect signatures.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct Signed {
+struct SignatureFile {
     statement: Bytes64,
     signatures: Vec<Bytes64>,
 }
@@ -71,25 +72,25 @@ pub async fn sign(
     patch: SettingsPatch,
     keys: &[OperatorKey],
     file: Option<&Path>,
-) -> Result<SettingsPatch, Failure> {
+) -> Result<SettingsPatch, CliError> {
     let (statement, signatures) =
-        allow(client, loosened(client, &patch).await?, keys, file).await?;
+        allow(client, changes_needing_signatures(client, &patch).await?, keys, file).await?;
     Ok(SettingsPatch { statement: Some(statement), signatures: Some(signatures), ..patch })
 }
 
 /// Builds and signs a statement that authorizes `allows`. Returns the statement and its signatures.
 pub(crate) async fn allow(
     client: &Client,
-    allows: Vec<Loosening>,
+    allows: Vec<SafeguardOverride>,
     keys: &[OperatorKey],
     file: Option<&Path>,
-) -> Result<(Bytes64, Bytes64), Failure> {
+) -> Result<(Bytes64, Bytes64), CliError> {
     let wanted = statement(client, allows).await?;
     let operators = client.operators().await?.operators;
     for key in keys {
         if !operators.iter().any(|operator| operator.0 == key.public().0) {
             let key = hex::encode(key.public().0);
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "{key} is not an operator of this cluster: nothing is signed"
             )));
         }
@@ -103,10 +104,10 @@ pub fn collect(
     wanted: &SettingsStatement,
     keys: &[OperatorKey],
     file: Option<&Path>,
-) -> Result<(Bytes64, Bytes64), Failure> {
-    let Signed { statement, mut signatures } = match file.filter(|file| file.exists()) {
+) -> Result<(Bytes64, Bytes64), CliError> {
+    let SignatureFile { statement, mut signatures } = match file.filter(|file| file.exists()) {
         Some(file) => read(file, wanted)?,
-        None => Signed { statement: Bytes64(trust::encode(wanted)), signatures: Vec::new() },
+        None => SignatureFile { statement: Bytes64(trust::encode(wanted)), signatures: Vec::new() },
     };
     for key in keys {
         let signature = Bytes64(key.sign(SETTINGS, &statement.0).to_vec());
@@ -114,30 +115,33 @@ pub fn collect(
             signatures.push(signature);
         }
     }
-    let signed = Signed { statement, signatures };
+    let signed = SignatureFile { statement, signatures };
     if let Some(file) = file {
-        target::replace(file, &serde_json::to_vec_pretty(&signed).map_err(Failure::local)?)?;
+        target::replace(file, &serde_json::to_vec_pretty(&signed).map_err(CliError::local)?)?;
     }
     let signatures = Bytes64(signed.signatures.into_iter().flat_map(|one| one.0).collect());
     Ok((signed.statement, signatures))
 }
 
 /// Reads the statement from a signature file without verifying it.
-pub fn collected(file: &Path) -> Result<SettingsStatement, Failure> {
+pub fn read_statement(file: &Path) -> Result<SettingsStatement, CliError> {
     Ok(open(file)?.1)
 }
 
-async fn loosened(client: &Client, patch: &SettingsPatch) -> Result<Vec<Loosening>, Failure> {
+async fn changes_needing_signatures(
+    client: &Client,
+    patch: &SettingsPatch,
+) -> Result<Vec<SafeguardOverride>, CliError> {
     let in_force = client.settings().await?;
     let wait =
         if let Patch::Set(wait) = patch.min_destruction_after { Some(Span(wait.0)) } else { None };
-    let mut allows = Loosening::of(
+    let mut allows = SafeguardOverride::for_settings(
         Span(in_force.min_destruction_after.0),
         wait,
         Some(patch.development == Patch::Set(true)),
     );
     if let (Some(in_force), Patch::Set(wanted)) = (in_force.audit, &patch.audit) {
-        allows.extend(Loosening::of_retention(
+        allows.extend(SafeguardOverride::for_retention(
             in_force.retention.0,
             wanted.retention.value().map(|it| it.0),
         ));
@@ -145,30 +149,33 @@ async fn loosened(client: &Client, patch: &SettingsPatch) -> Result<Vec<Loosenin
     if let Patch::Set(wanted) = patch.minting
         && in_force.minting != Some(wanted)
     {
-        allows.push(Loosening::Minting(wanted));
+        allows.push(SafeguardOverride::Minting(wanted));
     }
     Ok(allows)
 }
 
-async fn statement(client: &Client, allows: Vec<Loosening>) -> Result<SettingsStatement, Failure> {
+async fn statement(
+    client: &Client,
+    allows: Vec<SafeguardOverride>,
+) -> Result<SettingsStatement, CliError> {
     let cluster = client.cluster().await?;
-    let strange = || Failure::local("the server's ids are not 32 hexadecimal digits");
+    let malformed = || CliError::local("the server's ids are not 32 hexadecimal digits");
     Ok(SettingsStatement {
-        lineage: Lineage::parse(&cluster.lineage_id).ok_or_else(strange)?,
-        cluster: ClusterId::parse(&cluster.cluster_id).ok_or_else(strange)?,
+        lineage: Lineage::parse(&cluster.lineage_id).ok_or_else(malformed)?,
+        cluster: ClusterId::parse(&cluster.cluster_id).ok_or_else(malformed)?,
         allows,
-        expires_at: Time(wire::Time::now().0).plus(VALID),
+        expires_at: Time(wire::Time::now().0).plus(SIGNATURE_VALIDITY),
     })
 }
 
 /// Reads a signature file and checks that it matches `wanted`, so that an operator signs only the
 /// change that they typed.
-fn read(file: &Path, wanted: &SettingsStatement) -> Result<Signed, Failure> {
+fn read(file: &Path, wanted: &SettingsStatement) -> Result<SignatureFile, CliError> {
     let (signed, found) = open(file)?;
     let now = Time(wire::Time::now().0);
-    let is_current = (now..=now.plus(SettingsStatement::VALID_MAX)).contains(&found.expires_at);
+    let is_current = (now..=now.plus(SettingsStatement::VALIDITY_MAX)).contains(&found.expires_at);
     if !is_current || *wanted != (SettingsStatement { expires_at: wanted.expires_at, ..found }) {
-        return Err(Failure::at(
+        return Err(CliError::in_file(
             file,
             "the file is for another change or cluster, or has expired: start with a new file",
         ));
@@ -176,9 +183,10 @@ fn read(file: &Path, wanted: &SettingsStatement) -> Result<Signed, Failure> {
     Ok(signed)
 }
 
-fn open(file: &Path) -> Result<(Signed, SettingsStatement), Failure> {
-    let signed: Signed =
-        serde_json::from_str(&kit::read(file)?).map_err(|error| Failure::at(file, error))?;
-    let found = trust::decode(&signed.statement.0).map_err(|error| Failure::at(file, error))?;
+fn open(file: &Path) -> Result<(SignatureFile, SettingsStatement), CliError> {
+    let signed: SignatureFile =
+        serde_json::from_str(&kit::read(file)?).map_err(|error| CliError::in_file(file, error))?;
+    let found =
+        trust::decode(&signed.statement.0).map_err(|error| CliError::in_file(file, error))?;
     Ok((signed, found))
 }

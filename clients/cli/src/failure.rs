@@ -8,42 +8,42 @@ use crate::display::notice::notice;
 
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
+pub enum CliError {
     #[error("{0}")]
     Local(String),
     #[error(transparent)]
     Client(#[from] client::Error),
     /// A failed API call, with a tip on what to try next.
     #[error("{error}")]
-    Advised { error: client::Error, tip: String },
+    WithTip { error: client::Error, tip: String },
     /// The cluster responded, but the result is negative, such as a failed `status --check` or an
     /// invalid signature.
     #[error("{0}")]
-    Unfit(String),
+    Rejected(String),
 }
 
-impl Failure {
+impl CliError {
     /// Creates an error for a usage mistake or a problem on this machine.
     pub fn local(why: impl Display) -> Self {
         Self::Local(why.to_string())
     }
 
     /// Creates a local error whose message starts with the file's path.
-    pub(crate) fn at(file: &Path, why: impl Display) -> Self {
+    pub(crate) fn in_file(file: &Path, why: impl Display) -> Self {
         Self::local(format_args!("{}: {why}", file.display()))
     }
 
     /// Creates an error for a user-supplied file that cannot be read or parsed.
     #[expect(clippy::needless_pass_by_value, reason = "reads well in map_err")]
-    pub(crate) fn unread(unread: files::Unread) -> Self {
+    pub(crate) fn unreadable(unread: files::FileReadError) -> Self {
         Self::local(format_args!("cannot read {unread}"))
     }
 
     /// Adds a tip to a failed call that has none yet.
-    pub(crate) fn advised(self, tip: impl FnOnce(&client::Error) -> Option<String>) -> Self {
+    pub(crate) fn with_tip(self, tip: impl FnOnce(&client::Error) -> Option<String>) -> Self {
         let Self::Client(error) = self else { return self };
         match tip(&error) {
-            Some(tip) => Self::Advised { error, tip },
+            Some(tip) => Self::WithTip { error, tip },
             None => Self::Client(error),
         }
     }
@@ -51,8 +51,8 @@ impl Failure {
     /// Whether it is certain that nothing changed in the cluster.
     pub(crate) fn is_definite(&self) -> bool {
         match self {
-            Self::Local(_) | Self::Unfit(_) => true,
-            Self::Client(error) | Self::Advised { error, .. } => error.is_definite(),
+            Self::Local(_) | Self::Rejected(_) => true,
+            Self::Client(error) | Self::WithTip { error, .. } => error.is_definite(),
         }
     }
 
@@ -61,8 +61,8 @@ impl Failure {
     pub fn code(&self) -> u8 {
         match self {
             Self::Local(_) => 1,
-            Self::Unfit(_) => 2,
-            Self::Client(error) | Self::Advised { error, .. } => match error {
+            Self::Rejected(_) => 2,
+            Self::Client(error) | Self::WithTip { error, .. } => match error {
                 client::Error::Local(_) => 1,
                 client::Error::Problem(_) => 2,
                 client::Error::Unreachable { .. } | client::Error::Protocol { .. } => 3,
@@ -73,7 +73,7 @@ impl Failure {
     /// Prints the failure to stderr.
     pub fn report(&self) -> ExitCode {
         notice(format!("error: {self}"));
-        if let Self::Client(error) | Self::Advised { error, .. } = self
+        if let Self::Client(error) | Self::WithTip { error, .. } = self
             && let client::Error::Problem(problem) = error
             && let Some(request_id) = &problem.request_id
         {
@@ -86,7 +86,7 @@ impl Failure {
                 "tip: set STRONGROOM_TOKEN or --token-file to a token that is neither expired nor revoked, or run `strongroom login`",
             );
         }
-        if let Self::Advised { tip, .. } = self {
+        if let Self::WithTip { tip, .. } = self {
             notice(format!("tip: {tip}"));
         }
         ExitCode::from(self.code())

@@ -9,13 +9,13 @@ use client::{Builder, Client};
 use wire::{Code, Span, Time};
 use zeroize::Zeroizing;
 
-use crate::access::session::{Kept, Sessions};
+use crate::access::session::{SavedSession, SessionStore};
 use crate::display::format::FormatParser;
-use crate::{Failure, Format};
+use crate::{CliError, Format};
 
 #[derive(Args, Clone)]
 #[command(next_help_heading = "Global options")]
-pub struct Global {
+pub struct GlobalOptions {
     /// Addresses of nodes, comma-separated
     #[arg(
         long = "addr",
@@ -77,19 +77,19 @@ pub struct Global {
     pub timeout: Span,
 }
 
-impl Global {
+impl GlobalOptions {
     /// Builds an API client from the global options.
-    pub fn client(&self) -> Result<Client, Failure> {
+    pub fn client(&self) -> Result<Client, CliError> {
         self.build(self.builder()?)
     }
 
     /// Builds a client for the selected namespace. Uses the saved login session if no other
     /// credential is given.
-    pub(crate) fn build(&self, builder: Builder) -> Result<Client, Failure> {
+    pub(crate) fn build(&self, builder: Builder) -> Result<Client, CliError> {
         let mut client = builder.build()?;
         if let Some(name) = self.namespace.as_deref().filter(|name| !name.is_empty()) {
             model_types::Namespace::new(name)
-                .map_err(|why| Failure::local(format_args!("the namespace {name:?} {why}")))?;
+                .map_err(|why| CliError::local(format_args!("the namespace {name:?} {why}")))?;
             client = client.in_namespace(name);
         }
         match self.session(&client) {
@@ -106,8 +106,11 @@ impl Global {
 
     /// Returns the saved login session for the client's addresses, unless another credential is
     /// given.
-    pub(crate) fn session(&self, client: &Client) -> Option<Kept> {
-        self.given_credential().is_none().then(Sessions::of_the_user)??.find(client.addresses())
+    pub(crate) fn session(&self, client: &Client) -> Option<SavedSession> {
+        self.given_credential()
+            .is_none()
+            .then(SessionStore::for_current_user)??
+            .find(client.addresses())
     }
 
     /// Names the explicitly configured credential, if any, which takes precedence over a saved
@@ -122,21 +125,21 @@ impl Global {
 
     /// If the cluster rejected the saved login session, replaces the error with one that explains
     /// why.
-    pub(crate) fn blame_session(&self, failure: Failure) -> Failure {
-        if let Failure::Client(error) = &failure
+    pub(crate) fn explain_session_error(&self, failure: CliError) -> CliError {
+        if let CliError::Client(error) = &failure
             && error.code() == Some(Code::Unauthenticated)
             && self.given_credential().is_none()
             && let Ok(Ok(client)) = self.builder().map(Builder::build)
             && let Some(session) = self.session(&client)
         {
-            return Failure::Unfit(session.refusal(Time::now()));
+            return CliError::Rejected(session.rejection_message(Time::now()));
         }
         failure
     }
 
-    /// Returns a client builder without the namespace and saved session, which [`Global::build`]
+    /// Returns a client builder without the namespace and saved session, which [`GlobalOptions::build`]
     /// adds.
-    pub(crate) fn builder(&self) -> Result<Builder, Failure> {
+    pub(crate) fn builder(&self) -> Result<Builder, CliError> {
         let mut builder = Client::builder(self.addresses.iter().filter(|it| !it.trim().is_empty()))
             .deadline(Duration::from(self.timeout));
         if let Some(ca) = &self.ca {
@@ -153,17 +156,18 @@ impl Global {
         match (&self.client_cert, &self.client_key) {
             (Some(certificate), Some(key)) => Ok(builder.certificate_files(certificate, key)?),
             (None, None) => Ok(builder),
-            (Some(_), None) => Err(Failure::local("a client certificate needs --client-key")),
-            (None, Some(_)) => Err(Failure::local("a client key needs --client-cert")),
+            (Some(_), None) => Err(CliError::local("a client certificate needs --client-key")),
+            (None, Some(_)) => Err(CliError::local("a client key needs --client-cert")),
         }
     }
 
     /// Reads the token from `--token-file` or the environment. It is never an argument, because
     /// other users can see command lines.
-    pub(crate) fn token(&self) -> Result<Option<Zeroizing<String>>, Failure> {
+    pub(crate) fn token(&self) -> Result<Option<Zeroizing<String>>, CliError> {
         if let Some(path) = &self.token_file {
-            let text = files::read_text(path).map_err(Failure::unread)?;
-            let token = files::word(&text).map_err(|why| Failure::unread(why.at(path)))?;
+            let text = files::read_text(path).map_err(CliError::unreadable)?;
+            let token =
+                files::word(&text).map_err(|why| CliError::unreadable(why.with_path(path)))?;
             return Ok(Some(Zeroizing::new(token.to_owned())));
         }
         let token = std::env::var("STRONGROOM_TOKEN").unwrap_or_default();
@@ -176,7 +180,7 @@ pub fn pem(file: &Path) -> Option<&str> {
     file.to_str().filter(|text| text.trim_start().starts_with("-----BEGIN "))
 }
 
-impl fmt::Debug for Global {
+impl fmt::Debug for GlobalOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Global").field("addresses", &self.addresses).finish_non_exhaustive()
     }

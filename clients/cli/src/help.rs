@@ -11,7 +11,7 @@ use clap::Command;
 use clap_complete::Shell;
 
 use self::examples::EXAMPLES;
-use crate::Failure;
+use crate::CliError;
 use crate::display::output::print;
 
 /// Appends examples to each command's help, and hides the values of environment variables, which
@@ -46,7 +46,7 @@ fn plain(mut command: Command) -> Command {
 }
 
 /// Prints the completion script of `root` for a shell.
-pub fn completions(shell: Shell, mut root: Command) -> Result<(), Failure> {
+pub fn completions(shell: Shell, mut root: Command) -> Result<(), CliError> {
     let name = root.get_name().to_owned();
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut root, name, &mut script);
@@ -54,10 +54,10 @@ pub fn completions(shell: Shell, mut root: Command) -> Result<(), Failure> {
 }
 
 /// Writes a man page for `root` and for each of its commands.
-pub fn man_pages(directory: &Path, root: Command) -> Result<(), Failure> {
+pub fn man_pages(directory: &Path, root: Command) -> Result<(), CliError> {
     fs::create_dir_all(directory)
         .and_then(|()| clap_mangen::generate_to(root, directory))
-        .map_err(|error| Failure::at(directory, error))
+        .map_err(|error| CliError::in_file(directory, error))
 }
 
 #[cfg(test)]

@@ -15,10 +15,10 @@ mod update;
 
 use clap::Subcommand;
 
-use self::lifecycle::Step;
-use self::target::Target;
+use self::lifecycle::StateChange;
+use self::target::KeySelector;
 use crate::display::output::notice;
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -54,13 +54,13 @@ pub enum Command {
         version: u32,
     },
     /// Disable a key, or one version of it
-    Disable(Target),
+    Disable(KeySelector),
     /// Enable a disabled or suspended key, or one version of it
-    Enable(Target),
+    Enable(KeySelector),
     /// Activate a key, or one version of it, before its activation date
-    Activate(Target),
+    Activate(KeySelector),
     /// Restrict a key or version to decrypting and verifying, until it is enabled again
-    Suspend(Target),
+    Suspend(KeySelector),
     /// Permanently restrict a key or version to decrypting and verifying
     Deactivate(lifecycle::Deactivate),
     /// Permanently mark a key or version as compromised
@@ -80,7 +80,7 @@ pub enum Command {
     #[command(visible_alias = "schedule-destruction")]
     Destroy(destroy::Destroy),
     /// Cancel a scheduled destruction
-    CancelDestruction(Target),
+    CancelDestruction(KeySelector),
     /// Change the description, labels, rotation, dates, limits or deletion protection of a key
     Update(update::Update),
     /// Print the public key of a key
@@ -102,16 +102,16 @@ pub enum Command {
     Certificate(certificate::Certificate),
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = &global.client()?;
     let (target, step) = match command {
-        Command::Disable(target) => (target, Step::Disable),
-        Command::Enable(target) => (target, Step::Enable),
-        Command::Activate(target) => (target, Step::Activate),
-        Command::Suspend(target) => (target, Step::Suspend),
+        Command::Disable(target) => (target, StateChange::Disable),
+        Command::Enable(target) => (target, StateChange::Enable),
+        Command::Activate(target) => (target, StateChange::Activate),
+        Command::Suspend(target) => (target, StateChange::Suspend),
         Command::Deactivate(deactivate) => deactivate.confirmed()?,
         Command::Compromise(compromise) => compromise.confirmed()?,
-        Command::CancelDestruction(target) => (target, Step::CancelDestruction),
+        Command::CancelDestruction(target) => (target, StateChange::CancelDestruction),
         Command::Create(create) => {
             return show::key(global, &client.create_key(&create.body()).await?);
         }
@@ -150,9 +150,9 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         Command::Certificate(certificate) => return certificate.run(client, global).await,
     };
     match target.version {
-        None => show::key(global, &step.of_key(client, &target.name).await?),
+        None => show::key(global, &step.apply_to_key(client, &target.name).await?),
         Some(version) => {
-            show::version(global, &step.of_version(client, &target.name, version).await?)
+            show::version(global, &step.apply_to_version(client, &target.name, version).await?)
         }
     }
 }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand, ValueHint};
 use client::Client;
-use crypto::kit::{KitPrivate, SHARES_MAX};
+use crypto::kit::{KitPrivateKey, SHARES_MAX};
 use crypto::sign::{KIT, OperatorKey};
 use model_types::{KitId, Lineage};
 use serde::Serialize;
@@ -23,7 +23,7 @@ use wire::{Bytes64, PinRecoveryKit, RecoveryKit, RecoveryKits};
 use crate::display::output::{confirm, facts, notice, or_dash, rows};
 use crate::display::page::{Page, Table};
 use crate::global::pem;
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 pub use drill::Drill;
 pub use shares::combine;
@@ -31,8 +31,8 @@ use shares::hex_id;
 pub(crate) use shares::{read, write};
 
 /// How long to wait for the cluster to encrypt the active KEK for a new recovery kit.
-const ESCROW: Duration = Duration::from_mins(2);
-const POLL: Duration = Duration::from_millis(200);
+const ESCROW_TIMEOUT: Duration = Duration::from_mins(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -101,7 +101,7 @@ pub struct NewKit {
 
 /// A newly created recovery kit that is registered with the cluster.
 #[derive(Debug, Serialize)]
-pub struct Made {
+pub struct CreatedKit {
     pub id: String,
     pub name: String,
     pub fingerprint: String,
@@ -109,7 +109,7 @@ pub struct Made {
     pub files: Vec<PathBuf>,
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.client()?;
     match command {
         Command::Create(create) => {
@@ -131,48 +131,48 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
             Ok(())
         }
         Command::Drill(Drill { backup: Some(_), .. }) => {
-            Err(Failure::local("this program cannot open a backup: use `strongroom`"))
+            Err(CliError::local("this program cannot open a backup: use `strongroom`"))
         }
         Command::Drill(drill) => drill.run(&client, global).await,
     }
 }
 
 impl Create {
-    async fn run(self, client: &Client) -> Result<Made, Failure> {
+    async fn run(self, client: &Client) -> Result<CreatedKit, CliError> {
         let keys = operator_keys(&self.operator_keys)?;
         match (self.public_key, self.out) {
             (Some(file), _) => {
                 let public = public_key(&file)?;
                 let mut id = KitId([0; 16]);
-                crypto::random(&mut id.0).map_err(Failure::local)?;
+                crypto::random(&mut id.0).map_err(CliError::local)?;
                 let (lineage, name) = (lineage(client).await?, self.name);
                 let kit = KitStatement { lineage, id, name, public, threshold: 1, shares: 1 };
                 let kit = pin(client, &keys, &kit).await?;
-                escrowed(client, &kit).await?;
+                wait_for_escrow(client, &kit).await?;
                 Ok(made(kit, vec![]))
             }
             (None, Some(out)) => {
                 let Self { name, shares, threshold, .. } = self;
                 make(client, &keys, &NewKit { name, shares, threshold, out }).await
             }
-            (None, None) => Err(Failure::local("--out or --public-key is required")),
+            (None, None) => Err(CliError::local("--out or --public-key is required")),
         }
     }
 }
 
 /// Reads operators' private keys.
-pub fn operator_keys(files: &[PathBuf]) -> Result<Vec<OperatorKey>, Failure> {
+pub fn operator_keys(files: &[PathBuf]) -> Result<Vec<OperatorKey>, CliError> {
     files.iter().map(|file| operator_key(file)).collect()
 }
 
 /// Reads an operator's private key from a file, or from PEM text given in place of the path.
-pub fn operator_key(file: &Path) -> Result<OperatorKey, Failure> {
+pub fn operator_key(file: &Path) -> Result<OperatorKey, CliError> {
     if let Some(pem) = pem(file) {
         let key = parse_operator_key(pem.as_bytes());
-        return key.map_err(|why| Failure::local(format_args!("the operator key: {why}")));
+        return key.map_err(|why| CliError::local(format_args!("the operator key: {why}")));
     }
-    let bytes = files::read(file).map_err(Failure::unread)?;
-    parse_operator_key(&bytes).map_err(|why| Failure::at(file, why))
+    let bytes = files::read(file).map_err(CliError::unreadable)?;
+    parse_operator_key(&bytes).map_err(|why| CliError::in_file(file, why))
 }
 
 fn parse_operator_key(bytes: &[u8]) -> Result<OperatorKey, String> {
@@ -196,20 +196,20 @@ pub async fn make(
     client: &Client,
     operators: &[OperatorKey],
     new: &NewKit,
-) -> Result<Made, Failure> {
+) -> Result<CreatedKit, CliError> {
     let NewKit { name, shares, threshold, out } = new;
     if *shares > SHARES_MAX || *threshold == 0 || threshold > shares {
-        return Err(Failure::local(format_args!(
+        return Err(CliError::local(format_args!(
             "{threshold} of {shares} shares: the threshold must be from 1 to the number of shares, and \
              the number of shares at most {SHARES_MAX}"
         )));
     }
     let lineage = lineage(client).await?;
-    let kit = KitPrivate::generate().map_err(Failure::local)?;
-    let split = kit.split(name, *threshold, *shares).map_err(Failure::local)?;
+    let kit = KitPrivateKey::generate().map_err(CliError::local)?;
+    let split = kit.split(name, *threshold, *shares).map_err(CliError::local)?;
     let mut directory = fs::DirBuilder::new();
     directory.recursive(true).mode(0o700);
-    directory.create(out).map_err(|error| Failure::at(out, error))?;
+    directory.create(out).map_err(|error| CliError::in_file(out, error))?;
     let files: Vec<PathBuf> = split
         .iter()
         .map(|share| out.join(format!("{}.share-{}-of-{shares}", hex_id(&kit), share.index())))
@@ -218,12 +218,14 @@ pub async fn make(
         for (share, file) in split.iter().zip(&files) {
             write(file, share.to_text().as_bytes())?;
         }
-        File::open(out).and_then(|dir| dir.sync_all()).map_err(|error| Failure::at(out, error))?;
+        File::open(out)
+            .and_then(|dir| dir.sync_all())
+            .map_err(|error| CliError::in_file(out, error))?;
         // Register the kit only if its shares can be read back from disk.
         let last = files.iter().rev().take(usize::from(*threshold));
         let back = combine(last)?;
         if back.public() != kit.public() {
-            return Err(Failure::local("the share files do not restore the kit"));
+            return Err(CliError::local("the share files do not restore the kit"));
         }
         let (id, public, name) = (KitId(kit.id()), kit.public().to_vec(), name.clone());
         let (threshold, shares) = (u16::from(*threshold), u16::from(*shares));
@@ -245,15 +247,15 @@ pub async fn make(
             return Err(failure);
         }
     };
-    escrowed(client, &kit).await?;
+    wait_for_escrow(client, &kit).await?;
     Ok(made(kit, files))
 }
 
 /// Fetches the cluster's lineage id, which operator signatures are bound to.
-async fn lineage(client: &Client) -> Result<Lineage, Failure> {
+async fn lineage(client: &Client) -> Result<Lineage, CliError> {
     let lineage = client.cluster().await?.lineage_id;
     Lineage::parse(&lineage)
-        .ok_or_else(|| Failure::local("the cluster's response contains no valid lineage id"))
+        .ok_or_else(|| CliError::local("the cluster's response contains no valid lineage id"))
 }
 
 /// Registers a recovery kit with the cluster, signed by the operators.
@@ -261,7 +263,7 @@ async fn pin(
     client: &Client,
     operators: &[OperatorKey],
     kit: &KitStatement,
-) -> Result<RecoveryKit, Failure> {
+) -> Result<RecoveryKit, CliError> {
     let statement = kit.to_bytes();
     let signatures = signatures(operators, KIT, &statement);
     let body = PinRecoveryKit { statement: Bytes64(statement), signatures: Bytes64(signatures) };
@@ -270,8 +272,8 @@ async fn pin(
 
 /// Waits until the cluster has encrypted the active KEK for the kit. The kit stays registered after
 /// a timeout.
-async fn escrowed(client: &Client, kit: &RecoveryKit) -> Result<(), Failure> {
-    let deadline = Instant::now() + ESCROW;
+async fn wait_for_escrow(client: &Client, kit: &RecoveryKit) -> Result<(), CliError> {
+    let deadline = Instant::now() + ESCROW_TIMEOUT;
     notice("the kit is pinned; waiting until the active epoch is wrapped to it");
     loop {
         let status = client.cluster().await?;
@@ -282,28 +284,28 @@ async fn escrowed(client: &Client, kit: &RecoveryKit) -> Result<(), Failure> {
             notice("no epoch is wrapped to the kit yet: check `recovery-kit list`");
             return Ok(());
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Reads a public key in DER or PEM.
-fn public_key(file: &Path) -> Result<Vec<u8>, Failure> {
-    let bytes = files::read(file).map_err(Failure::unread)?;
+fn public_key(file: &Path) -> Result<Vec<u8>, CliError> {
+    let bytes = files::read(file).map_err(CliError::unreadable)?;
     // Detect DER: it starts with a SEQUENCE tag and is not valid UTF-8.
     if bytes.first() == Some(&0x30) && std::str::from_utf8(&bytes).is_err() {
         return Ok(bytes.to_vec());
     }
-    let text = files::text(bytes).map_err(|why| Failure::at(file, why))?;
-    let base64 = files::pem::public_key(&text).map_err(|why| Failure::at(file, why))?;
-    Ok(Bytes64::parse(&base64).map_err(|error| Failure::at(file, error))?.0)
+    let text = files::text(bytes).map_err(|why| CliError::in_file(file, why))?;
+    let base64 = files::pem::public_key(&text).map_err(|why| CliError::in_file(file, why))?;
+    Ok(Bytes64::parse(&base64).map_err(|error| CliError::in_file(file, error))?.0)
 }
 
-fn made(kit: RecoveryKit, files: Vec<PathBuf>) -> Made {
+fn made(kit: RecoveryKit, files: Vec<PathBuf>) -> CreatedKit {
     let RecoveryKit { id, name, fingerprint, .. } = kit;
-    Made { id, name, fingerprint, files }
+    CreatedKit { id, name, fingerprint, files }
 }
 
-fn summary(made: &Made) -> Page {
+fn summary(made: &CreatedKit) -> Page {
     let head = facts([
         ("kit", made.id.clone()),
         ("name", made.name.clone()),
@@ -349,7 +351,7 @@ mod tests {
     #[test]
     fn a_public_key_is_read_in_both_forms() {
         let dir = tempfile::tempdir().unwrap();
-        let der = KitPrivate::generate().unwrap().public().to_vec();
+        let der = KitPrivateKey::generate().unwrap().public().to_vec();
         let file = dir.path().join("key");
         fs::write(&file, &der).unwrap();
         assert_eq!(public_key(&file).unwrap(), der);
@@ -368,7 +370,7 @@ mod tests {
     #[test]
     fn a_kit_needs_enough_valid_share_files() {
         let dir = tempfile::tempdir().unwrap();
-        let kit = KitPrivate::generate().unwrap();
+        let kit = KitPrivateKey::generate().unwrap();
         let file = |name: &str| dir.path().join(name);
         for share in kit.split("k", 2, 2).unwrap() {
             write(&file(&share.index().to_string()), share.to_text().as_bytes()).unwrap();

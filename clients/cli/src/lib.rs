@@ -40,8 +40,8 @@ pub use display::format::Format;
 pub use display::notice::warn_if_unoptimized;
 pub use display::output::{facts, print};
 pub use display::progress::progress;
-pub use failure::{Failure, usage};
-pub use global::{Global, pem};
+pub use failure::{CliError, usage};
+pub use global::{GlobalOptions, pem};
 pub use help::{completions, man_pages, with_examples, with_plain_usage};
 pub use status::{LocalNode, Status};
 
@@ -121,10 +121,10 @@ pub enum Command {
     Machine(access::machine::Command),
     /// Revoke all credentials issued to a principal
     #[command(subcommand)]
-    Principal(access::revocation::Principal),
+    Principal(access::revocation::PrincipalCommand),
     /// Block a single JWT or certificate
     #[command(subcommand)]
-    Credential(access::revocation::Credential),
+    Credential(access::revocation::CredentialCommand),
     /// Show whether a call would be permitted, and why
     Explain(Box<access::explain::Explain>),
     /// List who may perform an action
@@ -163,10 +163,10 @@ pub enum Command {
 
 /// The future of a running command. It is boxed so that its code is generated in this crate; an
 /// `async fn` would be compiled, with everything it awaits, in the crate that polls it.
-pub type Running = Pin<Box<dyn Future<Output = ExitCode>>>;
+pub type CommandFuture = Pin<Box<dyn Future<Output = ExitCode>>>;
 
 /// Runs one command and returns its exit code. It prints a failure to stderr.
-pub fn run(command: Command, global: Global) -> Running {
+pub fn run(command: Command, global: GlobalOptions) -> CommandFuture {
     Box::pin(async move {
         let outcome = match command {
             Command::Status(status) => status::run(status, None, &global).await,
@@ -218,17 +218,18 @@ pub fn run(command: Command, global: Global) -> Running {
 }
 
 /// Runs `status`, including the information from the local node's admin socket.
-pub fn status(status: Status, local_node: LocalNode, global: Global) -> Running {
+pub fn status(status: Status, local_node: LocalNode, global: GlobalOptions) -> CommandFuture {
     Box::pin(
         async move { end(status::run(status, Some(local_node), &global).await, &global).await },
     )
 }
 
-async fn end(outcome: Result<(), Failure>, global: &Global) -> ExitCode {
+async fn end(outcome: Result<(), CliError>, global: &GlobalOptions) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
-            let failure = global.blame_session(admin::quorum::explain(failure, global).await);
+            let failure =
+                global.explain_session_error(admin::quorum::explain(failure, global).await);
             display::tip::general(failure, global).report()
         }
     }

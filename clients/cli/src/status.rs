@@ -10,13 +10,13 @@ use clap::{Args, ValueHint};
 use serde::Serialize;
 use wire::{ClusterStatus, Code, NodeId};
 
-use self::nodes::{Node, PATIENCE};
-use self::view::Seen;
+use self::nodes::{NodeHealth, REQUEST_TIMEOUT};
+use self::view::StatusView;
 use crate::admin::overview::{attention, describe};
-use crate::admin::quorum::Loss;
+use crate::admin::quorum::QuorumReport;
 use crate::display::output::{facts, notice, or_dash};
 use crate::display::page::Page;
-use crate::{Failure, Global, display::printable};
+use crate::{CliError, GlobalOptions, display::printable};
 
 #[derive(Args, Debug)]
 pub struct Status {
@@ -44,13 +44,13 @@ pub struct LocalNode {
 }
 
 #[derive(Serialize)]
-struct Answer {
+struct StatusOutput {
     #[serde(skip_serializing_if = "Option::is_none")]
     local_node: Option<LocalNode>,
-    nodes: Vec<Node>,
+    nodes: Vec<NodeHealth>,
     /// Present when the cluster has no leader.
     #[serde(skip_serializing_if = "Option::is_none")]
-    loss: Option<Loss>,
+    loss: Option<QuorumReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster: Option<ClusterStatus>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -58,42 +58,46 @@ struct Answer {
 }
 
 pub(crate) async fn run(
-    asked: Status,
+    options: Status,
     local_node: Option<LocalNode>,
-    global: &Global,
-) -> Result<(), Failure> {
+    global: &GlobalOptions,
+) -> Result<(), CliError> {
     let client = global.client()?;
-    let mut nodes = nodes::ask_each(&client).await?;
-    let seen = match nodes::first_to_ask(&nodes) {
+    let mut nodes = nodes::query_each(&client).await?;
+    let view = match nodes::best_node(&nodes) {
         Some(first) => {
-            let client = client.starting_at(first).with_deadline(PATIENCE);
-            if asked.stale { Seen::by_one(&client).await } else { Seen::by_all(&client).await }
+            let client = client.starting_at(first).with_deadline(REQUEST_TIMEOUT);
+            if options.stale {
+                StatusView::fetch_stale(&client).await
+            } else {
+                StatusView::fetch(&client).await
+            }
         }
-        None if local_node.is_some() => Seen::Nothing(nodes::unreachable(&nodes)),
+        None if local_node.is_some() => StatusView::Unavailable(nodes::unreachable(&nodes)),
         None => return Err(nodes::unreachable(&nodes).into()),
     };
-    let (check, loss) = (seen.check(), seen.loss());
+    let (check, loss) = (view.check(), view.loss());
     // Show access warnings even to an admin who may not read the cluster status, but skip them for
     // `--check`, which runs unattended.
-    let is_known = match &seen {
-        Seen::Whole(_) => true,
-        Seen::Part(..) => false,
-        Seen::Nothing(error) => error.code() == Some(Code::Forbidden),
+    let is_known = match &view {
+        StatusView::Current(_) => true,
+        StatusView::Stale(..) => false,
+        StatusView::Unavailable(error) => error.code() == Some(Code::Forbidden),
     };
-    let access_warnings = match nodes::first_to_ask(&nodes) {
-        Some(first) if is_known && !asked.check => {
+    let access_warnings = match nodes::best_node(&nodes) {
+        Some(first) if is_known && !options.check => {
             access::warnings(&client.starting_at(first)).await
         }
         _ => Vec::new(),
     };
-    let cluster = match seen {
-        Seen::Whole(cluster) => Some(*cluster),
-        Seen::Part(cluster, _) if asked.stale => {
-            nodes.extend(nodes::ask_others(&nodes, &cluster, global).await?);
+    let cluster = match view {
+        StatusView::Current(cluster) => Some(*cluster),
+        StatusView::Stale(cluster, _) if options.stale => {
+            nodes.extend(nodes::query_others(&nodes, &cluster, global).await?);
             Some(*cluster)
         }
         // Omit a stale status: scripts assume that the `cluster` field comes from the leader.
-        Seen::Part(part, error) => {
+        StatusView::Stale(part, error) => {
             // The nodes' warnings may explain why there is no leader.
             attention::warnings(&part).for_each(notice);
             if loss.is_none()
@@ -103,11 +107,11 @@ pub(crate) async fn run(
             }
             None
         }
-        Seen::Nothing(error) => {
+        StatusView::Unavailable(error) => {
             notice(match error.code() {
                 // Only the cluster status needs a token, so the per-node status is still shown.
                 Some(Code::Unauthenticated | Code::Forbidden) => {
-                    let why = global.blame_session(error.into());
+                    let why = global.explain_session_error(error.into());
                     format!("the status of the cluster is not shown: {why}")
                 }
                 _ => format!("the cluster does not answer: {error}"),
@@ -115,15 +119,18 @@ pub(crate) async fn run(
             None
         }
     };
-    let next_step = loss.as_ref().map(Loss::next_step);
-    global.show(&Answer { local_node, nodes, loss, cluster, access_warnings }, Answer::page)?;
+    let next_step = loss.as_ref().map(QuorumReport::next_step);
+    global.show(
+        &StatusOutput { local_node, nodes, loss, cluster, access_warnings },
+        StatusOutput::page,
+    )?;
     if let Some(next_step) = next_step {
         notice(format!("next step: {next_step}"));
     }
-    if asked.check { check } else { Ok(()) }
+    if options.check { check } else { Ok(()) }
 }
 
-impl Answer {
+impl StatusOutput {
     fn page(&self) -> Page {
         let local = self.local_node.as_ref().map(|node| {
             facts([

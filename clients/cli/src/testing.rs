@@ -29,7 +29,7 @@ pub(crate) fn cluster() -> ClusterStatus {
 }
 
 /// Parses space-separated command-line arguments into `T`.
-pub(crate) fn typed<T: clap::Args>(words: &str) -> T {
+pub(crate) fn parse_args<T: clap::Args>(words: &str) -> T {
     let command = T::augment_args(clap::Command::new("typed").no_binary_name(true));
     let matches = command.try_get_matches_from(words.split(' ')).expect("they parse");
     T::from_arg_matches(&matches).expect("they are its own")

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use clap::{CommandFactory, Parser};
-use cli::{Command, Global};
+use cli::{Command, GlobalOptions};
 use crypto::backup::Identities;
 use crypto::sign::{MEMBER, OperatorKey, OperatorPublic};
 use http_body_util::combinators::BoxBody;
@@ -29,26 +29,26 @@ use wire::{Bytes64, Code, Problem};
 #[command(name = "strongroom")]
 struct Cli {
     #[command(flatten)]
-    global: Global,
+    global: GlobalOptions,
     #[command(subcommand)]
     command: Command,
 }
 
 /// A mock node that does no encryption: its "ciphertext" is the plaintext with a prefix.
-struct Node {
+struct MockNode {
     address: String,
     directory: TempDir,
     approved: Arc<Mutex<Option<Value>>>,
     task: JoinHandle<()>,
 }
 
-impl Drop for Node {
+impl Drop for MockNode {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl Node {
+impl MockNode {
     async fn start() -> Self {
         let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
         let key = rustls_pki_types::PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
@@ -99,7 +99,7 @@ async fn run<'a>(arguments: impl Iterator<Item = &'a &'a str>) -> ExitCode {
 }
 
 #[track_caller]
-fn ended(code: ExitCode, expected: u8) {
+fn assert_exit_code(code: ExitCode, expected: u8) {
     assert_eq!(format!("{code:?}"), format!("{:?}", ExitCode::from(expected)));
 }
 
@@ -190,71 +190,80 @@ fn files(directory: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_file_comes_back_and_a_changed_one_leaves_nothing() {
-    let node = Node::start().await;
+async fn file_round_trips_and_tampering_leaves_no_output() {
+    let node = MockNode::start().await;
     let plain: Vec<u8> = (0..300_000_u32).map(|i| (i % 251) as u8).collect();
     fs::write(node.path("plain"), &plain).unwrap();
     let path = |name: &str| node.path(name).to_str().unwrap().to_owned();
     let (from, sealed, to) = (path("plain"), path("sealed"), path("back"));
-    ended(node.run(&["encrypt", "-k", "a", "--aad", "x", &from, "--out", &sealed]).await, 0);
+    assert_exit_code(
+        node.run(&["encrypt", "-k", "a", "--aad", "x", &from, "--out", &sealed]).await,
+        0,
+    );
     assert!(fs::metadata(&sealed).unwrap().len() > 300_000);
-    ended(node.run(&["decrypt", "--aad", "x", &sealed, "--out", &to]).await, 0);
+    assert_exit_code(node.run(&["decrypt", "--aad", "x", &sealed, "--out", &to]).await, 0);
     assert_eq!(fs::read(&to).unwrap(), plain);
 
-    ended(node.run(&["decrypt", "--aad", "x", &sealed, "--out", &to]).await, 1);
-    ended(node.run(&["decrypt", "--aad", "x", &sealed, "--out", &to, "--force"]).await, 0);
+    assert_exit_code(node.run(&["decrypt", "--aad", "x", &sealed, "--out", &to]).await, 1);
+    assert_exit_code(
+        node.run(&["decrypt", "--aad", "x", &sealed, "--out", &to, "--force"]).await,
+        0,
+    );
     fs::remove_file(&to).unwrap();
-    ended(node.run(&["decrypt", "--aad", "y", &sealed, "--out", &to]).await, 2);
+    assert_exit_code(node.run(&["decrypt", "--aad", "y", &sealed, "--out", &to]).await, 2);
     let mut changed = fs::read(&sealed).unwrap();
     changed[200_000] ^= 1;
     fs::write(&sealed, &changed).unwrap();
-    ended(node.run(&["decrypt", "--aad", "x", &sealed, "--out", &to]).await, 1);
+    assert_exit_code(node.run(&["decrypt", "--aad", "x", &sealed, "--out", &to]).await, 1);
     fs::write(&sealed, &plain).unwrap();
-    ended(node.run(&["decrypt", "--aad", "x", &sealed, "--out", &to]).await, 1);
+    assert_exit_code(node.run(&["decrypt", "--aad", "x", &sealed, "--out", &to]).await, 1);
     let names: Vec<_> = files(node.directory.path()).into_keys().collect();
     assert_eq!(names, ["ca.pem", "plain", "sealed"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backup_that_breaks_off_leaves_nothing() {
-    let node = Node::start().await;
+async fn truncated_backup_leaves_no_file() {
+    let node = MockNode::start().await;
     let path = |name: &str| node.path(name).to_str().unwrap().to_owned();
     let (one, two, file) = (path("one"), path("two"), path("backup"));
     let mut recipients = Vec::new();
     for identity in [&one, &two] {
-        ended(node.run(&["backup", "keygen", "--out", identity]).await, 0);
+        assert_exit_code(node.run(&["backup", "keygen", "--out", identity]).await, 0);
         let identities = Identities::parse(&fs::read_to_string(identity).unwrap()).unwrap();
         recipients.push(identities.recipients()[0].to_string());
     }
     let (first, second) = (recipients[0].as_str(), recipients[1].as_str());
-    ended(node.run(&["backup", "-r", first, "-r", second, "--out", &file]).await, 3);
+    assert_exit_code(node.run(&["backup", "-r", first, "-r", second, "--out", &file]).await, 3);
     let names = || files(node.directory.path()).into_keys().collect::<Vec<_>>();
     assert_eq!(names(), ["ca.pem", "one", "two"]);
-    ended(node.run(&["backup", "-r", first, "--out", &file]).await, 0);
+    assert_exit_code(node.run(&["backup", "-r", first, "--out", &file]).await, 0);
     assert_eq!(fs::read(&file).unwrap(), BACKUP);
     // These fail because the output exists, the recipient is missing, and the recipient is invalid.
-    ended(node.run(&["backup", "-r", first, "--out", &file]).await, 1);
-    ended(node.run(&["backup", "--out", &path("other")]).await, 1);
-    ended(node.run(&["backup", "-r", "age1", "--out", &path("other")]).await, 1);
+    assert_exit_code(node.run(&["backup", "-r", first, "--out", &file]).await, 1);
+    assert_exit_code(node.run(&["backup", "--out", &path("other")]).await, 1);
+    assert_exit_code(node.run(&["backup", "-r", "age1", "--out", &path("other")]).await, 1);
     assert_eq!(names(), ["backup", "ca.pem", "one", "two"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_approval_signs_what_was_compared() {
-    let node = Node::start().await;
+    let node = MockNode::start().await;
     let operator = OperatorKey::generate().unwrap();
     fs::write(node.path("operator.pem"), operator.to_pem().as_bytes()).unwrap();
     let key = node.path("operator.pem").to_str().unwrap().to_owned();
     let approve = ["cluster", "approve", "--operator-key", &key];
     // These fail because the node is ambiguous, the name is unknown, or the fingerprint does not
     // match.
-    ended(node.run(&[&approve[..], &["--yes"]].concat()).await, 1);
-    ended(node.run(&[&approve[..], &["n6", "--yes"]].concat()).await, 1);
-    ended(node.run(&[&approve[..], &["n5", "--yes"]].concat()).await, 1);
-    ended(node.run(&[&approve[..], &["n4", "--fingerprint", "other"]].concat()).await, 1);
+    assert_exit_code(node.run(&[&approve[..], &["--yes"]].concat()).await, 1);
+    assert_exit_code(node.run(&[&approve[..], &["n6", "--yes"]].concat()).await, 1);
+    assert_exit_code(node.run(&[&approve[..], &["n5", "--yes"]].concat()).await, 1);
+    assert_exit_code(
+        node.run(&[&approve[..], &["n4", "--fingerprint", "other"]].concat()).await,
+        1,
+    );
     assert_eq!(*node.approved.lock().unwrap(), None);
 
-    ended(node.run(&[&approve[..], &["n4", "--yes"]].concat()).await, 0);
+    assert_exit_code(node.run(&[&approve[..], &["n4", "--yes"]].concat()).await, 0);
     let sent = node.approved.lock().unwrap().take().unwrap();
     let bytes = |name: &str| Bytes64::parse(sent[name].as_str().unwrap()).unwrap().0;
     assert_eq!(bytes("statement"), statement("n4", 1));
@@ -263,16 +272,16 @@ async fn an_approval_signs_what_was_compared() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn exit_codes_tell_who_failed() {
-    let node = Node::start().await;
-    ended(node.run(&["key", "list"]).await, 0);
-    ended(node.run(&["-o", "json", "key", "list"]).await, 0);
-    ended(node.run(&["key", "show", "nowhere"]).await, 2);
-    ended(node.run(&["decrypt", "/no/such/file"]).await, 1);
+async fn exit_codes_distinguish_failure_kinds() {
+    let node = MockNode::start().await;
+    assert_exit_code(node.run(&["key", "list"]).await, 0);
+    assert_exit_code(node.run(&["-o", "json", "key", "list"]).await, 0);
+    assert_exit_code(node.run(&["key", "show", "nowhere"]).await, 2);
+    assert_exit_code(node.run(&["decrypt", "/no/such/file"]).await, 1);
     let bench =
         ["bench", "-k", "a", "--seconds", "1", "--warmup", "0", "-c", "2", "--threads", "1"];
-    ended(node.run(&bench).await, 0);
-    ended(node.run(&[&bench[..], &["--rate", "50", "-o", "json"]].concat()).await, 0);
+    assert_exit_code(node.run(&bench).await, 0);
+    assert_exit_code(node.run(&[&bench[..], &["--rate", "50", "-o", "json"]].concat()).await, 0);
 
     let closed = {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -281,12 +290,12 @@ async fn exit_codes_tell_who_failed() {
     let ca = node.path("ca.pem").to_str().unwrap().to_owned();
     let away = ["strongroom", "--addr", &closed, "--cacert", &ca, "--timeout", "200ms"];
     for command in [&["key", "list"][..], &["status"]] {
-        ended(run(away.iter().chain(command)).await, 3);
+        assert_exit_code(run(away.iter().chain(command)).await, 3);
     }
     let wrong = ["strongroom", "--addr", "http://plain", "--cacert", &ca, "status"];
-    ended(run(wrong.iter()).await, 1);
+    assert_exit_code(run(wrong.iter()).await, 1);
     let usage = Cli::try_parse_from(["strongroom", "key", "create"]).unwrap_err();
-    ended(cli::usage(&usage), 1);
+    assert_exit_code(cli::usage(&usage), 1);
 }
 
 #[test]

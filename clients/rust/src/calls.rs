@@ -68,7 +68,7 @@ impl Client {
 
     /// Sends a request and returns the response with its headers, because opening a sealed response
     /// requires the request id.
-    fn answered<T: DeserializeOwned>(
+    fn value_with_head<T: DeserializeOwned>(
         &self,
         request: Result<Request, Error>,
     ) -> Call<'_, Answered<T>> {
@@ -84,8 +84,8 @@ impl Client {
         Box::pin(self.send(request))
     }
 
-    fn posting(&self, path: String, body: &impl serde::Serialize) -> Result<Request, Error> {
-        self.changing(Method::POST, path)?.json(body)
+    fn post_request(&self, path: String, body: &impl serde::Serialize) -> Result<Request, Error> {
+        self.change_request(Method::POST, path)?.json(body)
     }
 
     async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
@@ -120,7 +120,7 @@ impl Client {
 
     /// Builds a mutating request. A client pinned to one node never retries, so it omits the
     /// idempotency key: each principal may have only a limited number of live ones.
-    fn changing(&self, method: Method, path: impl Into<String>) -> Result<Request, Error> {
+    fn change_request(&self, method: Method, path: impl Into<String>) -> Result<Request, Error> {
         match self.pinned {
             Some(_) => Ok(Request::new(method, path, Repeat::Never)),
             None => Request::change(method, path),
@@ -132,7 +132,7 @@ impl Client {
         B: serde::Serialize,
         T: DeserializeOwned,
     {
-        let mut request = self.changing(Method::POST, path)?;
+        let mut request = self.change_request(Method::POST, path)?;
         if let Some(body) = body {
             request = request.json(body)?;
         }
@@ -140,7 +140,11 @@ impl Client {
     }
 
     /// Sends a mutation and discards the response body.
-    async fn do_it<B: serde::Serialize>(&self, path: &str, body: Option<&B>) -> Result<(), Error> {
+    async fn change_without_result<B: serde::Serialize>(
+        &self,
+        path: &str,
+        body: Option<&B>,
+    ) -> Result<(), Error> {
         self.change::<B, IgnoredAny>(path, body).await.map(drop)
     }
 
@@ -149,15 +153,15 @@ impl Client {
         path: &str,
         body: &impl serde::Serialize,
     ) -> Result<T, Error> {
-        Ok(self.call(self.changing(Method::PATCH, path)?.json(body)?).await?.value)
+        Ok(self.call(self.change_request(Method::PATCH, path)?.json(body)?).await?.value)
     }
 
-    fn putting(&self, path: String, body: &impl serde::Serialize) -> Result<Request, Error> {
-        self.changing(Method::PUT, path)?.json(body)
+    fn put_request(&self, path: String, body: &impl serde::Serialize) -> Result<Request, Error> {
+        self.change_request(Method::PUT, path)?.json(body)
     }
 
     /// Fetches every page of a list. `open` splits a page into its items and the next page token.
-    fn all<P: DeserializeOwned + 'static, T: Send + 'static>(
+    fn all_pages<P: DeserializeOwned + 'static, T: Send + 'static>(
         &self,
         request: Request,
         open: fn(P) -> (Vec<T>, Option<String>),
@@ -178,7 +182,7 @@ impl Client {
     }
 
     async fn delete(&self, path: &str) -> Result<(), Error> {
-        let request = self.changing(Method::DELETE, path)?;
+        let request = self.change_request(Method::DELETE, path)?;
         self.call::<IgnoredAny>(request).await.map(drop)
     }
 }
@@ -188,7 +192,7 @@ fn key_path(name: &str, rest: &str) -> String {
 }
 
 /// Builds the request for a cryptographic operation with `key`.
-fn using(key: &str, rest: &str, body: &impl serde::Serialize) -> Result<Request, Error> {
+fn key_operation(key: &str, rest: &str, body: &impl serde::Serialize) -> Result<Request, Error> {
     Request::usage(key_path(key, rest)).json(body)
 }
 

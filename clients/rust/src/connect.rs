@@ -20,7 +20,7 @@ use crate::credential::{Credential, bearer};
 use crate::reloading::{Reloading, credential_file, reloadable};
 use crate::{Error, trust};
 
-const PORT: u16 = 8443;
+const DEFAULT_PORT: u16 = 8443;
 
 /// The ALPN protocols, in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
@@ -37,7 +37,7 @@ pub struct Client {
     pub(crate) credential: Option<Credential>,
     pub(crate) nodes: Arc<[String]>,
     /// The index of the node that responded last, which is tried first.
-    pub(crate) good: Arc<AtomicUsize>,
+    pub(crate) preferred_node: Arc<AtomicUsize>,
     pub(crate) pinned: Option<usize>,
     pub(crate) headers: HeaderMap,
     pub(crate) namespace: Option<Arc<str>>,
@@ -96,7 +96,10 @@ impl Client {
     /// its preferred node separately.
     #[must_use]
     pub fn starting_at(&self, index: usize) -> Self {
-        Self { good: Arc::new(AtomicUsize::new(index % self.nodes.len())), ..self.clone() }
+        Self {
+            preferred_node: Arc::new(AtomicUsize::new(index % self.nodes.len())),
+            ..self.clone()
+        }
     }
 
     /// Returns a client that adds a header to every request, such as `X-Request-Id`, `If-Match` or
@@ -252,7 +255,7 @@ impl Builder {
             http: Arc::new(http),
             credential: self.credential,
             nodes: nodes.into(),
-            good: Arc::default(),
+            preferred_node: Arc::default(),
             pinned: None,
             headers,
             namespace: None,
@@ -301,7 +304,9 @@ impl Builder {
         };
         let chain = trust::certificates(chain, "the client certificate")?;
         let key = trust::private_key(key)?;
-        config.with_client_auth_cert(chain, key).map_err(|error| trust::unfit(&error))
+        config
+            .with_client_auth_cert(chain, key)
+            .map_err(|error| trust::client_certificate_error(&error))
     }
 }
 
@@ -320,7 +325,7 @@ fn address(text: &str) -> Result<String, Error> {
         return Err(wrong("it must have a host and a port only"));
     }
     let port = match &authority.as_str()[authority.host().len()..] {
-        "" => PORT,
+        "" => DEFAULT_PORT,
         _ => authority.port_u16().ok_or_else(|| wrong("its port is not valid"))?,
     };
     Ok(format!("https://{}:{port}", authority.host()))

@@ -26,7 +26,7 @@ use tower_service::Service;
 const HEAD_START: Duration = Duration::from_millis(250);
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
-type Connecting<T> = Pin<Box<dyn Future<Output = Result<T, BoxError>> + Send>>;
+type ConnectFuture<T> = Pin<Box<dyn Future<Output = Result<T, BoxError>> + Send>>;
 type Tls = MaybeHttpsStream<TokioIo<TcpStream>>;
 
 #[derive(Clone, Debug)]
@@ -37,17 +37,17 @@ pub(crate) struct Connector {
 }
 
 #[derive(Debug, thiserror::Error)]
-enum Unconnected {
+enum ConnectError {
     #[error("no connection within {0:.1?}")]
-    TooSlow(Duration),
+    Timeout(Duration),
     #[error("the name has no address")]
-    Nowhere,
+    NoAddress,
 }
 
 impl Service<Uri> for Connector {
     type Response = Tls;
     type Error = BoxError;
-    type Future = Connecting<Tls>;
+    type Future = ConnectFuture<Tls>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         Poll::Ready(Ok(()))
@@ -59,7 +59,7 @@ impl Service<Uri> for Connector {
             let host = node.host().unwrap_or_default().trim_matches(['[', ']']);
             let usual = if node.scheme() == Some(&Scheme::HTTP) { 80 } else { 443 };
             let port = node.port_u16().unwrap_or(usual);
-            let addresses = within(connector.limit, lookup_host((host, port))).await?;
+            let addresses = with_timeout(connector.limit, lookup_host((host, port))).await?;
             connector.connect(&node, addresses.collect()).await
         })
     }
@@ -67,10 +67,10 @@ impl Service<Uri> for Connector {
 
 impl Connector {
     async fn connect(&self, node: &Uri, addresses: Vec<SocketAddr>) -> Result<Tls, BoxError> {
-        first(addresses, |address| {
-            let tcp = Tcp { address, limit: self.limit };
+        connect_first(addresses, |address| {
+            let tcp = TcpConnector { address, limit: self.limit };
             let mut tls = HttpsConnector::from((tcp, Arc::clone(&self.tls)));
-            within(2 * self.limit, tls.call(node.clone()))
+            with_timeout(2 * self.limit, tls.call(node.clone()))
         })
         .await
     }
@@ -78,7 +78,7 @@ impl Connector {
 
 /// Returns the first connection to succeed. Each address is tried once the previous one has failed
 /// or had its head start.
-async fn first<T, F>(
+async fn connect_first<T, F>(
     addresses: Vec<SocketAddr>,
     connect: impl Fn(SocketAddr) -> F,
 ) -> Result<T, BoxError>
@@ -90,33 +90,33 @@ where
     let mut failed = None;
     loop {
         attempts.extend(left.next().map(&connect));
-        let patience = if left.len() > 0 { HEAD_START } else { Duration::MAX };
-        match timeout(patience, attempts.next()).await {
+        let delay = if left.len() > 0 { HEAD_START } else { Duration::MAX };
+        match timeout(delay, attempts.next()).await {
             Ok(Some(Ok(connection))) => return Ok(connection),
             Ok(Some(Err(error))) => failed = failed.or(Some(error)),
-            Ok(None) => return Err(failed.unwrap_or_else(|| Unconnected::Nowhere.into())),
+            Ok(None) => return Err(failed.unwrap_or_else(|| ConnectError::NoAddress.into())),
             Err(_) => {}
         }
     }
 }
 
-async fn within<T, E: Into<BoxError>>(
+async fn with_timeout<T, E: Into<BoxError>>(
     limit: Duration,
     connecting: impl Future<Output = Result<T, E>>,
 ) -> Result<T, BoxError> {
-    timeout(limit, connecting).await.map_err(|_| Unconnected::TooSlow(limit))?.map_err(Into::into)
+    timeout(limit, connecting).await.map_err(|_| ConnectError::Timeout(limit))?.map_err(Into::into)
 }
 
 /// A TCP connector for one fixed address, independent of the host name that TLS verifies.
-struct Tcp {
+struct TcpConnector {
     address: SocketAddr,
     limit: Duration,
 }
 
-impl Service<Uri> for Tcp {
+impl Service<Uri> for TcpConnector {
     type Response = TokioIo<TcpStream>;
     type Error = BoxError;
-    type Future = Connecting<TokioIo<TcpStream>>;
+    type Future = ConnectFuture<TokioIo<TcpStream>>;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         Poll::Ready(Ok(()))
@@ -125,7 +125,7 @@ impl Service<Uri> for Tcp {
     fn call(&mut self, _: Uri) -> Self::Future {
         let (address, limit) = (self.address, self.limit);
         Box::pin(async move {
-            let stream = within(limit, TcpStream::connect(address)).await?;
+            let stream = with_timeout(limit, TcpStream::connect(address)).await?;
             stream.set_nodelay(true)?;
             Ok(TokioIo::new(stream))
         })
@@ -153,23 +153,23 @@ mod tests {
                 sleep(Duration::from_millis(900)).await;
                 if address == last { Ok(address) } else { Err("it refuses") }
             };
-            within(limit, connecting)
+            with_timeout(limit, connecting)
         };
-        assert_eq!(first(addresses(5), far).await.unwrap(), last);
+        assert_eq!(connect_first(addresses(5), far).await.unwrap(), last);
 
         let began = Instant::now();
-        let silent = |_| within(limit, std::future::pending::<Result<(), BoxError>>());
-        let error = first(addresses(5), silent).await.unwrap_err();
+        let silent = |_| with_timeout(limit, std::future::pending::<Result<(), BoxError>>());
+        let error = connect_first(addresses(5), silent).await.unwrap_err();
         assert_eq!(error.to_string(), "no connection within 1.0s");
         assert_eq!(began.elapsed(), 4 * HEAD_START + limit);
-        let nowhere = first(Vec::new(), silent).await.unwrap_err();
+        let nowhere = connect_first(Vec::new(), silent).await.unwrap_err();
         assert_eq!(nowhere.to_string(), "the name has no address");
     }
 
     /// A listener that never accepts simulates a stopped process: the kernel still completes the
     /// TCP handshake.
     #[tokio::test]
-    async fn a_stopped_node_does_not_stand_for_the_others_of_its_name() {
+    async fn stopped_node_does_not_block_other_addresses() {
         let stopped = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let well = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let made = rcgen::generate_simple_self_signed(["kms".to_owned()]).unwrap();

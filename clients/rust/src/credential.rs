@@ -14,11 +14,11 @@ use crate::reloading::Reloading;
 #[derive(Clone)]
 pub(crate) enum Credential {
     TokenFile(Arc<Reloading<Zeroizing<String>>>),
-    Session(Arc<Renewal>),
+    Session(Arc<SharedSession>),
 }
 
 /// The session that a client and its clones share.
-pub(crate) struct Renewal {
+pub(crate) struct SharedSession {
     pub(crate) login: Box<dyn Fn() -> Login + Send + Sync>,
     /// Locked during a login, so that concurrent calls share one login.
     pub(crate) login_lock: tokio::sync::Mutex<()>,
@@ -31,7 +31,7 @@ struct SessionState {
     renew_at: Option<Instant>,
 }
 
-impl Renewal {
+impl SharedSession {
     pub(crate) fn new(login: impl Fn() -> Login + Send + Sync + 'static) -> Self {
         Self {
             login: Box::new(login),

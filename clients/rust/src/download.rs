@@ -9,14 +9,16 @@ use hyper::body::Incoming;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::request::Head;
-use crate::retry::{After, PAUSE_FIRST, PAUSE_MAX, after, late, wait, whole};
+use crate::retry::{
+    PAUSE_FIRST, PAUSE_MAX, RetryDecision, read_response, retry_decision, retry_delay, timed_out,
+};
 use crate::{Client, Error, Request, Response};
 
 /// How long to wait for the response headers. The node first builds the whole file, which is slow
 /// for a large state. A dead node is detected sooner, at the connection level.
-const HEAD: Duration = Duration::from_mins(11);
+const HEADER_TIMEOUT: Duration = Duration::from_mins(11);
 /// The maximum wait between two chunks of the response body.
-const PIECE: Duration = Duration::from_mins(1);
+const CHUNK_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A streaming response from one node.
 #[derive(Debug)]
@@ -40,7 +42,7 @@ impl Client {
         {
             outcome = self.download_until(&request, give_up).await?;
         }
-        outcome.map_err(|response| response.refusal())
+        outcome.map_err(|response| response.to_error())
     }
 
     /// Tries the nodes until a download starts or the deadline passes. The inner error is a
@@ -54,27 +56,31 @@ impl Client {
         loop {
             let (mut refused, mut failures): (Option<Response>, _) = (None, Vec::new());
             for index in self.pinned.map_or_else(|| self.order().collect(), |index| vec![index]) {
-                let begun = timeout(HEAD, self.begin(index, request)).await;
-                let answer = match begun.unwrap_or_else(|_| Err(late(HEAD))) {
+                let begun = timeout(HEADER_TIMEOUT, self.begin(index, request)).await;
+                let answer = match begun.unwrap_or_else(|_| Err(timed_out(HEADER_TIMEOUT))) {
                     Ok(answer) if answer.status().is_success() => {
-                        self.good.store(index, Ordering::Relaxed);
+                        self.preferred_node.store(index, Ordering::Relaxed);
                         return Ok(Ok(Download::new(answer, self.nodes[index].clone())));
                     }
-                    Ok(answer) => timeout(self.attempt_timeout, whole(&self.nodes[index], answer))
-                        .await
-                        .unwrap_or_else(|_| Err(late(self.attempt_timeout))),
+                    Ok(answer) => {
+                        timeout(self.attempt_timeout, read_response(&self.nodes[index], answer))
+                            .await
+                            .unwrap_or_else(|_| Err(timed_out(self.attempt_timeout)))
+                    }
                     Err(failure) => Err(failure),
                 };
                 match answer {
-                    Ok(response) => match after(&response) {
-                        After::Done => return Ok(Err(response)),
-                        After::TryNext | After::MaybeDone => refused = Some(response),
+                    Ok(response) => match retry_decision(&response) {
+                        RetryDecision::Done => return Ok(Err(response)),
+                        RetryDecision::TryNext | RetryDecision::MaybeDone => {
+                            refused = Some(response)
+                        }
                     },
                     Err(failure) => failures.push((index, failure)),
                 }
             }
-            let wake = Instant::now() + wait(refused.as_ref(), pause);
-            let is_hopeless = refused.as_ref().is_some_and(Response::refuses_the_credential);
+            let wake = Instant::now() + retry_delay(refused.as_ref(), pause);
+            let is_hopeless = refused.as_ref().is_some_and(Response::is_auth_throttled);
             if wake >= give_up || self.pinned.is_some() || is_hopeless {
                 return refused.map(Err).ok_or_else(|| self.unreachable(&failures, false));
             }
@@ -86,7 +92,7 @@ impl Client {
 
 impl Download {
     fn new(answer: http::Response<Incoming>, address: String) -> Self {
-        let head = Head::of(answer.headers());
+        let head = Head::from_headers(answer.headers());
         let length = answer.headers().get(http::header::CONTENT_LENGTH);
         let length = length.and_then(|length| length.to_str().ok()?.parse().ok());
         Self { head, length, received: 0, body: answer.into_body(), address }
@@ -106,8 +112,9 @@ impl Download {
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         loop {
             let broken = |what: String| Error::Protocol { address: self.address.clone(), what };
-            let frame = timeout(PIECE, self.body.frame()).await;
-            let frame = frame.map_err(|_| broken(format!("no data arrived for {PIECE:?}")))?;
+            let frame = timeout(CHUNK_TIMEOUT, self.body.frame()).await;
+            let frame =
+                frame.map_err(|_| broken(format!("no data arrived for {CHUNK_TIMEOUT:?}")))?;
             match frame {
                 Some(Ok(frame)) => {
                     // Skip non-data frames: the API sends no HTTP trailers.

@@ -8,14 +8,14 @@ use crate::request::encode;
 /// are unchanged.
 pub(crate) fn path_in<'a>(namespace: Option<&str>, path: &'a str) -> Cow<'a, str> {
     match (namespace, path.strip_prefix("/v1/")) {
-        (Some(namespace), Some(rest)) if is_of_a_namespace(rest) => {
+        (Some(namespace), Some(rest)) if is_namespaced(rest) => {
             Cow::Owned(format!("/v1/namespaces/{}/{rest}", encode(namespace)))
         }
         _ => Cow::Borrowed(path),
     }
 }
 
-fn is_of_a_namespace(rest: &str) -> bool {
+fn is_namespaced(rest: &str) -> bool {
     let path = rest.split_once('?').map_or(rest, |(path, _)| path);
     match path.split('/').collect::<Vec<_>>()[..] {
         ["policies", "schema"] => false,
@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_namespace_owns_moves_and_the_rest_stays() {
+    fn only_namespaced_paths_are_rewritten() {
         let moved = "keys keys?label=a keys/k/policies/p keys/restore tokens/1/renew bindings \
                      policies/test machines/m/secrets decrypt random hash jwks backup-recipient \
                      explain who-can audit/entries?key=k audit/entries/7 audit/tail?from=1";

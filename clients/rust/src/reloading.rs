@@ -71,7 +71,7 @@ pub(crate) fn credential_file(path: &Path) -> Result<Reloading<Zeroizing<String>
     let read = |path: &Path| {
         let unreadable = |unread| Error::Local(format!("cannot read {unread}"));
         let text = files::read_text(path).map_err(unreadable)?;
-        let word = files::word(&text).map_err(|why| unreadable(why.at(path)))?;
+        let word = files::word(&text).map_err(|why| unreadable(why.with_path(path)))?;
         Ok(word.to_owned().into())
     };
     let watched = reloadable(path);

@@ -159,7 +159,7 @@ pub struct Head {
 }
 
 impl Head {
-    pub(crate) fn of(headers: &HeaderMap) -> Self {
+    pub(crate) fn from_headers(headers: &HeaderMap) -> Self {
         let text = |name: &str| Some(headers.get(name)?.to_str().ok()?.to_owned());
         Self {
             node: text(wire::header::NODE),
@@ -176,7 +176,7 @@ impl Response {
     /// Parses the JSON body of a successful response, or returns the node's error.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, Error> {
         if !self.status.is_success() {
-            return Err(self.refusal());
+            return Err(self.to_error());
         }
         // Parse an empty body as JSON `null`.
         let body: &[u8] = if self.body.is_empty() { b"null" } else { &self.body };
@@ -189,11 +189,11 @@ impl Response {
     }
 
     pub fn head(&self) -> Head {
-        Head::of(&self.headers)
+        Head::from_headers(&self.headers)
     }
 
     /// Converts a non-success response into an error.
-    pub(crate) fn refusal(&self) -> Error {
+    pub(crate) fn to_error(&self) -> Error {
         match self.problem() {
             Some(problem) => problem.into(),
             None => self.unexpected(format!("status {} without a problem", self.status)),
@@ -202,13 +202,13 @@ impl Response {
 
     /// Returns whether this is the 429 that a node sends instead of 401 after many failed
     /// authentications from one address.
-    pub(crate) fn refuses_the_credential(&self) -> bool {
+    pub(crate) fn is_auth_throttled(&self) -> bool {
         self.status == StatusCode::TOO_MANY_REQUESTS && self.headers.contains_key(WWW_AUTHENTICATE)
     }
 
     /// Whether the node rejected the credential, and so did nothing.
     pub(crate) fn is_unauthenticated(&self) -> bool {
-        self.status == StatusCode::UNAUTHORIZED || self.refuses_the_credential()
+        self.status == StatusCode::UNAUTHORIZED || self.is_auth_throttled()
     }
 
     /// Returns `Retry-After` in seconds, capped so that adding it to an `Instant` cannot overflow.

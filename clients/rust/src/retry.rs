@@ -26,10 +26,10 @@ use crate::{Client, Error, Repeat, Request, Response, namespace};
 pub(crate) const PAUSE_FIRST: Duration = Duration::from_millis(50);
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// The response size limit, well above the largest response that the API sends.
-const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The reason why an attempt got no response.
-pub(crate) enum Failure {
+pub(crate) enum AttemptError {
     /// The request was not sent: nothing happened.
     NotSent(String),
     /// The client does not trust the server, or the reverse. Waiting does not help.
@@ -40,30 +40,33 @@ pub(crate) enum Failure {
 
 /// The results of trying each node once.
 #[derive(Default)]
-struct Round {
+struct RetryRound {
     /// The most recent retryable error response.
     refused: Option<Response>,
-    failures: Vec<(usize, Failure)>,
+    failures: Vec<(usize, AttemptError)>,
     /// Whether an attempt, of this round or an earlier one, may have made the change.
     maybe_done: bool,
 }
 
-impl Round {
+impl RetryRound {
     /// Returns the final response. A 401 or 403 becomes `outcome_unknown` if an earlier attempt may
     /// have succeeded, because that attempt may have revoked the caller's own token.
-    fn answer(&self, response: Response) -> Response {
+    fn final_response(&self, response: Response) -> Response {
         let barred = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status);
-        if self.maybe_done && barred { unknown_after_all(response) } else { response }
+        if self.maybe_done && barred { into_outcome_unknown(response) } else { response }
     }
 
     /// Returns whether retrying is pointless, because the credential is invalid or TLS trust failed
     /// on every node.
     fn is_hopeless(&self) -> bool {
         if let Some(response) = &self.refused {
-            return response.refuses_the_credential();
+            return response.is_auth_throttled();
         }
         !self.failures.is_empty()
-            && self.failures.iter().all(|(_, failure)| matches!(failure, Failure::NotTrusted(_)))
+            && self
+                .failures
+                .iter()
+                .all(|(_, failure)| matches!(failure, AttemptError::NotTrusted(_)))
     }
 }
 
@@ -82,7 +85,7 @@ impl Client {
             };
         }
         let mut pause = PAUSE_FIRST;
-        let mut round = Round::default();
+        let mut round = RetryRound::default();
         loop {
             let before = std::mem::take(&mut round);
             round.maybe_done = before.maybe_done;
@@ -96,10 +99,10 @@ impl Client {
                 // failures.
                 round.failures = before.failures;
             }
-            let wake = Instant::now() + wait(round.refused.as_ref(), pause);
+            let wake = Instant::now() + retry_delay(round.refused.as_ref(), pause);
             if round.is_hopeless() || wake >= give_up {
                 return match round.refused {
-                    Some(response) if round.maybe_done => Ok(unknown_after_all(response)),
+                    Some(response) if round.maybe_done => Ok(into_outcome_unknown(response)),
                     Some(response) => Ok(response),
                     None => Err(self.unreachable(&round.failures, round.maybe_done)),
                 };
@@ -115,29 +118,29 @@ impl Client {
         &self,
         request: &Request,
         give_up: Instant,
-        round: &mut Round,
+        round: &mut RetryRound,
     ) -> Option<Result<Response, Error>> {
         for index in self.order() {
             if Instant::now() >= give_up {
                 break;
             }
             match self.attempt(index, request, give_up).await {
-                Ok(response) => match after(&response) {
-                    After::Done => {
-                        self.good.store(index, Ordering::Relaxed);
-                        return Some(Ok(round.answer(response)));
+                Ok(response) => match retry_decision(&response) {
+                    RetryDecision::Done => {
+                        self.preferred_node.store(index, Ordering::Relaxed);
+                        return Some(Ok(round.final_response(response)));
                     }
-                    After::TryNext => round.refused = Some(response),
-                    After::MaybeDone if request.repeat == Repeat::Never => {
+                    RetryDecision::TryNext => round.refused = Some(response),
+                    RetryDecision::MaybeDone if request.repeat == Repeat::Never => {
                         return Some(Ok(response));
                     }
-                    After::MaybeDone => {
+                    RetryDecision::MaybeDone => {
                         round.maybe_done |= request.repeat != Repeat::Freely;
                         round.refused = Some(response);
                     }
                 },
                 Err(failure) => {
-                    let unknown = matches!(failure, Failure::Unknown(_));
+                    let unknown = matches!(failure, AttemptError::Unknown(_));
                     round.maybe_done |= unknown && request.repeat != Repeat::Freely;
                     round.failures.push((index, failure));
                     if unknown && request.repeat == Repeat::Never {
@@ -151,7 +154,7 @@ impl Client {
 
     /// All addresses, beginning with the one that answered last.
     pub(crate) fn order(&self) -> impl Iterator<Item = usize> + use<> {
-        let (first, count) = (self.good.load(Ordering::Relaxed), self.nodes.len());
+        let (first, count) = (self.preferred_node.load(Ordering::Relaxed), self.nodes.len());
         (0..count).map(move |step| (first + step) % count)
     }
 
@@ -160,16 +163,17 @@ impl Client {
         index: usize,
         request: &Request,
         give_up: Instant,
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, AttemptError> {
         let limit = self.attempt_timeout.min(give_up.saturating_duration_since(Instant::now()));
         let mut message = self.message(index, request)?;
         let connection = capture_connection(&mut message);
-        let exchange = async { whole(&self.nodes[index], self.ask(message).await?).await };
-        let outcome = timeout(limit, exchange).await.unwrap_or_else(|_| Err(late(limit)));
+        let exchange =
+            async { read_response(&self.nodes[index], self.send_http(message).await?).await };
+        let outcome = timeout(limit, exchange).await.unwrap_or_else(|_| Err(timed_out(limit)));
         let leave = match &outcome {
-            Ok(response) => sends_elsewhere(response),
-            Err(Failure::Unknown(_)) => true,
-            Err(Failure::NotSent(_) | Failure::NotTrusted(_)) => false,
+            Ok(response) => should_reconnect(response),
+            Err(AttemptError::Unknown(_)) => true,
+            Err(AttemptError::NotSent(_) | AttemptError::NotTrusted(_)) => false,
         };
         if leave && let Some(connection) = &*connection.connection_metadata() {
             connection.poison();
@@ -182,27 +186,27 @@ impl Client {
         &self,
         index: usize,
         request: &Request,
-    ) -> Result<http::Response<Incoming>, Failure> {
-        self.ask(self.message(index, request)?).await
+    ) -> Result<http::Response<Incoming>, AttemptError> {
+        self.send_http(self.message(index, request)?).await
     }
 
-    async fn ask(
+    async fn send_http(
         &self,
         message: http::Request<Full<Bytes>>,
-    ) -> Result<http::Response<Incoming>, Failure> {
-        self.http.current().request(message).await.map_err(|error| judge(&error))
+    ) -> Result<http::Response<Incoming>, AttemptError> {
+        self.http.current().request(message).await.map_err(|error| classify_error(&error))
     }
 
     fn message(
         &self,
         index: usize,
         request: &Request,
-    ) -> Result<http::Request<Full<Bytes>>, Failure> {
+    ) -> Result<http::Request<Full<Bytes>>, AttemptError> {
         let address = &self.nodes[index];
         let path = namespace::path_in(self.namespace_name(), &request.path);
         let uri: Uri = format!("{address}{path}")
             .parse()
-            .map_err(|error| Failure::NotSent(format!("{}: {error}", request.path)))?;
+            .map_err(|error| AttemptError::NotSent(format!("{}: {error}", request.path)))?;
         let mut message = http::Request::new(Full::new(request.body.clone()));
         *message.method_mut() = request.method.clone();
         *message.uri_mut() = uri;
@@ -213,11 +217,16 @@ impl Client {
 
     /// Builds the error for a call that no node responded to. `maybe_done` means that an earlier
     /// attempt may have applied the change.
-    pub(crate) fn unreachable(&self, failures: &[(usize, Failure)], mut maybe_done: bool) -> Error {
+    pub(crate) fn unreachable(
+        &self,
+        failures: &[(usize, AttemptError)],
+        mut maybe_done: bool,
+    ) -> Error {
         let tried = failures.iter().map(|(index, failure)| {
-            let (Failure::NotSent(why) | Failure::NotTrusted(why) | Failure::Unknown(why)) =
-                failure;
-            maybe_done |= matches!(failure, Failure::Unknown(_));
+            let (AttemptError::NotSent(why)
+            | AttemptError::NotTrusted(why)
+            | AttemptError::Unknown(why)) = failure;
+            maybe_done |= matches!(failure, AttemptError::Unknown(_));
             format!("{}: {why}", self.nodes[*index])
         });
         let tried = tried.collect();
@@ -225,27 +234,27 @@ impl Client {
     }
 }
 
-pub(crate) fn late(limit: Duration) -> Failure {
-    Failure::Unknown(format!("no answer within {limit:.1?}"))
+pub(crate) fn timed_out(limit: Duration) -> AttemptError {
+    AttemptError::Unknown(format!("no answer within {limit:.1?}"))
 }
 
 /// Reads a response body to its end.
-pub(crate) async fn whole(
+pub(crate) async fn read_response(
     address: &str,
     answer: http::Response<Incoming>,
-) -> Result<Response, Failure> {
+) -> Result<Response, AttemptError> {
     let (head, body) = answer.into_parts();
-    let body = Limited::new(body, ANSWER_BYTES_MAX)
+    let body = Limited::new(body, RESPONSE_BYTES_MAX)
         .collect()
         .await
-        .map_err(|error| Failure::Unknown(format!("the answer broke off: {error}")))?
+        .map_err(|error| AttemptError::Unknown(format!("the answer broke off: {error}")))?
         .to_bytes();
     let (status, headers) = (head.status, head.headers);
     Ok(Response { status, headers, body, address: address.to_owned() })
 }
 
 /// Whether to retry, based on a response's status.
-pub(crate) enum After {
+pub(crate) enum RetryDecision {
     /// The response is final: do not retry.
     Done,
     /// Nothing happened, and another attempt may succeed.
@@ -254,46 +263,46 @@ pub(crate) enum After {
     MaybeDone,
 }
 
-pub(crate) fn after(response: &Response) -> After {
+pub(crate) fn retry_decision(response: &Response) -> RetryDecision {
     match response.status {
-        StatusCode::TOO_MANY_REQUESTS => After::TryNext,
-        StatusCode::SERVICE_UNAVAILABLE if is_a_node_s(response) => After::TryNext,
+        StatusCode::TOO_MANY_REQUESTS => RetryDecision::TryNext,
+        StatusCode::SERVICE_UNAVAILABLE if is_from_node(response) => RetryDecision::TryNext,
         StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => {
-            After::MaybeDone
+            RetryDecision::MaybeDone
         }
-        _ => After::Done,
+        _ => RetryDecision::Done,
     }
 }
 
 /// Returns whether a 503 came from a node and not from a proxy. A proxy also returns 503 when the
 /// connection breaks after it forwarded the request.
-fn is_a_node_s(response: &Response) -> bool {
+fn is_from_node(response: &Response) -> bool {
     response.headers.contains_key(wire::header::NODE)
         || response.problem().is_some_and(|problem| problem.status == response.status.as_u16())
 }
 
 /// Returns whether the response means that this node cannot serve, but another one might.
-fn sends_elsewhere(response: &Response) -> bool {
+fn should_reconnect(response: &Response) -> bool {
     let code = || response.problem().map(|problem| problem.code);
     response.status == StatusCode::SERVICE_UNAVAILABLE
         && matches!(code(), Some(Code::NoLeader | Code::ShuttingDown))
 }
 
 /// How long to pause after every node was tried. After 429 the client waits for the whole `Retry-After`.
-pub(crate) fn wait(refused: Option<&Response>, pause: Duration) -> Duration {
+pub(crate) fn retry_delay(refused: Option<&Response>, pause: Duration) -> Duration {
     let Some(response) = refused else { return pause };
-    let asked = Duration::from_secs(response.retry_after_s().unwrap_or(1));
+    let retry_after = Duration::from_secs(response.retry_after_s().unwrap_or(1));
     if response.status == StatusCode::TOO_MANY_REQUESTS {
-        asked.max(pause)
+        retry_after.max(pause)
     } else {
-        pause.min(asked)
+        pause.min(retry_after)
     }
     .max(PAUSE_FIRST)
 }
 
 /// Replaces a response with `outcome_unknown`, for when the last attempt had no effect but an
 /// earlier one may have.
-fn unknown_after_all(mut response: Response) -> Response {
+fn into_outcome_unknown(mut response: Response) -> Response {
     let last = response.problem();
     let mut problem = Problem::new(Code::OutcomeUnknown).detail(match &last {
         Some(last) => format!("an earlier attempt may have succeeded; the last one: {last}"),
@@ -305,28 +314,28 @@ fn unknown_after_all(mut response: Response) -> Response {
     response
 }
 
-fn judge(error: &hyper_util::client::legacy::Error) -> Failure {
+fn classify_error(error: &hyper_util::client::legacy::Error) -> AttemptError {
     let mut why = error.to_string();
     let mut source = error.source();
-    let (mut canceled, mut trust, mut stranger) = (false, false, false);
+    let (mut canceled, mut trust, mut unknown_ca) = (false, false, false);
     while let Some(cause) = source {
         why = cause.to_string();
         canceled |= cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled);
         if let Some(tls) = tls_error(cause) {
             trust |= not_trusted(tls);
-            stranger |= is_of_another_ca(tls);
+            unknown_ca |= is_unknown_ca(tls);
         }
         source = cause.source();
     }
-    if stranger {
+    if unknown_ca {
         why = format!("{why}: name the CA of the cluster with --cacert or STRONGROOM_CACERT");
     }
     if trust {
-        Failure::NotTrusted(why)
+        AttemptError::NotTrusted(why)
     } else if error.is_connect() || canceled {
-        Failure::NotSent(why)
+        AttemptError::NotSent(why)
     } else {
-        Failure::Unknown(why)
+        AttemptError::Unknown(why)
     }
 }
 
@@ -351,7 +360,7 @@ fn not_trusted(error: &rustls::Error) -> bool {
 
 /// Returns whether the certificate comes from an untrusted CA. A CA that was recreated with the
 /// same name shows up as a bad signature.
-fn is_of_another_ca(error: &rustls::Error) -> bool {
+fn is_unknown_ca(error: &rustls::Error) -> bool {
     use rustls::CertificateError::{BadSignature, UnknownIssuer};
     matches!(error, rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature))
 }

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 use wire::{Login, LoginMethod, Session};
 use zeroize::Zeroizing;
 
-use crate::credential::{Credential, Renewal, bearer};
+use crate::credential::{Credential, SharedSession, bearer};
 use crate::reloading::credential_file;
 use crate::{Answered, Client, Error, Repeat, Request, Response};
 
@@ -40,7 +40,7 @@ impl Client {
     /// after [`Client::logout`]. Its clones share the session. `login.recipient` is ignored.
     #[must_use]
     pub fn with_login(&self, login: Login) -> Self {
-        self.with_renewal(Renewal::new(move || login.clone()))
+        self.with_renewal(SharedSession::new(move || login.clone()))
     }
 
     /// Like [`Client::with_login`], but each login takes its JWT or machine secret from the current content
@@ -56,14 +56,14 @@ impl Client {
             }
         };
         let file = credential_file(file)?;
-        Ok(self.with_renewal(Renewal::new(move || {
+        Ok(self.with_renewal(SharedSession::new(move || {
             let mut login = login.clone();
             *field(&mut login) = Some(file.current().as_str().to_owned());
             login
         })))
     }
 
-    fn with_renewal(&self, renewal: Renewal) -> Self {
+    fn with_renewal(&self, renewal: SharedSession) -> Self {
         Self { credential: Some(Credential::Session(Arc::new(renewal))), ..self.without_token() }
     }
 
@@ -72,7 +72,7 @@ impl Client {
         &self,
         request: &mut Request,
         give_up: Instant,
-    ) -> Result<Option<&Renewal>, Error> {
+    ) -> Result<Option<&SharedSession>, Error> {
         let is_set =
             [&request.headers, &self.headers].iter().any(|it| it.contains_key(AUTHORIZATION));
         if is_set || request.path.starts_with(HEALTH) {
@@ -94,7 +94,7 @@ impl Client {
     /// `outcome_unknown` instead.
     pub(crate) async fn reauthenticate(
         &self,
-        session: Option<&Renewal>,
+        session: Option<&SharedSession>,
         request: &mut Request,
         response: &Response,
         give_up: Instant,
@@ -110,7 +110,7 @@ impl Client {
 
     async fn session_bearer(
         &self,
-        session: &Renewal,
+        session: &SharedSession,
         give_up: Instant,
     ) -> Result<HeaderValue, Error> {
         match session.bearer() {
@@ -128,7 +128,7 @@ impl Client {
     /// Logs in, unless another call has replaced `old` already.
     async fn replace_session(
         &self,
-        session: &Renewal,
+        session: &SharedSession,
         old: Option<&HeaderValue>,
         give_up: Instant,
     ) -> Result<HeaderValue, Error> {

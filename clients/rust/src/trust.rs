@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use files::Refused;
+use files::FileErrorKind;
 use files::pem::{self, SSL_CERT_FILE, SYSTEM_ROOTS};
 use rustls::RootCertStore;
 use rustls_pki_types::pem::PemObject;
@@ -26,11 +26,11 @@ pub(crate) fn named_roots(ca: &[u8]) -> Result<RootCertStore, Error> {
 /// Loads the system trust store.
 pub(crate) fn system_roots() -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(listed(std::env::var_os(SSL_CERT_FILE))?);
+    roots.add_parsable_certificates(system_certificates(std::env::var_os(SSL_CERT_FILE))?);
     Ok(roots)
 }
 
-fn listed(named: Option<OsString>) -> Result<Vec<CertificateDer<'static>>, Error> {
+fn system_certificates(named: Option<OsString>) -> Result<Vec<CertificateDer<'static>>, Error> {
     let wrong = |why: String| Error::Local(format!("the system's trusted authorities: {why}"));
     let list = match named.filter(|path| !path.is_empty()) {
         Some(path) => {
@@ -67,7 +67,7 @@ pub(crate) fn private_key(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, Error>
 }
 
 /// Explains why rustls rejected a client certificate.
-pub(crate) fn unfit(error: &rustls::Error) -> Error {
+pub(crate) fn client_certificate_error(error: &rustls::Error) -> Error {
     let why = error.to_string();
     // rustls has no error variant for this case, so match the parser's error name in the message.
     let why = if why.contains("UnsupportedCertVersion") {
@@ -81,10 +81,10 @@ pub(crate) fn unfit(error: &rustls::Error) -> Error {
 /// Reads a file and validates it with `check`, so that errors include the file name.
 pub(crate) fn read_checked<T>(
     path: &Path,
-    check: impl FnOnce(&[u8]) -> Result<T, Refused>,
+    check: impl FnOnce(&[u8]) -> Result<T, FileErrorKind>,
 ) -> Result<Zeroizing<Vec<u8>>, Error> {
     let bytes = read(path)?;
-    check(&bytes).map_err(|why| Error::Local(why.at(path).to_string()))?;
+    check(&bytes).map_err(|why| Error::Local(why.with_path(path).to_string()))?;
     Ok(bytes)
 }
 
@@ -105,21 +105,26 @@ mod tests {
         let key = private_key(made.signing_key.serialize_pem().as_bytes()).unwrap();
         let provider = rustls::crypto::aws_lc_rs::default_provider();
         let error = rustls::sign::CertifiedKey::from_der(vec![der.into()], key, &provider);
-        let told = unfit(&error.unwrap_err()).to_string();
-        assert!(told.contains("not of X.509 version 3"), "{told}");
+        let message = client_certificate_error(&error.unwrap_err()).to_string();
+        assert!(message.contains("not of X.509 version 3"), "{message}");
     }
 
     #[test]
-    fn the_variable_of_the_system_names_the_authorities() {
+    fn ssl_cert_file_selects_the_trusted_cas() {
         let made = |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap().cert;
         let (one, two) = (made("one"), made("two"));
         let folder = tempfile::tempdir().unwrap();
         let list = folder.path().join("list.pem");
         let text = format!("# ours\r\n{}\n \n{}", one.pem().replace('\n', " \r\n"), two.pem());
         std::fs::write(&list, text).unwrap();
-        assert_eq!(listed(Some(list.into())).unwrap(), [one.der().clone(), two.der().clone()]);
+        assert_eq!(
+            system_certificates(Some(list.into())).unwrap(),
+            [one.der().clone(), two.der().clone()]
+        );
 
-        let missing = listed(Some(folder.path().join("missing").into())).unwrap_err().to_string();
+        let missing = system_certificates(Some(folder.path().join("missing").into()))
+            .unwrap_err()
+            .to_string();
         assert!(missing.contains("SSL_CERT_FILE: cannot read") && missing.contains("missing"));
     }
 }

@@ -24,7 +24,7 @@ use crate::{Error, Response, trust};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(15);
-const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 
 /// An HTTP client for servers outside the cluster. It requires HTTPS, except to loopback addresses.
 #[derive(Clone, Debug)]
@@ -32,7 +32,7 @@ pub struct Web {
     connector: Connector,
     proxy_for: fn(&Uri) -> Result<Option<Proxy>, Error>,
     /// The error from loading the system trust store. It is reported only when HTTPS is used.
-    without_roots: Option<Error>,
+    roots_error: Option<Error>,
 }
 
 /// An HTTP proxy that opens tunnels with `CONNECT`.
@@ -71,7 +71,7 @@ impl Web {
             .with_root_certificates(roots)
             .with_no_client_auth();
         let connector = Connector { tls: Arc::new(tls), limit: CONNECT_TIMEOUT };
-        Ok(Self { connector, proxy_for: |_| Ok(None), without_roots })
+        Ok(Self { connector, proxy_for: |_| Ok(None), roots_error: without_roots })
     }
 
     /// Lets `proxy_for` choose a proxy for each https URL. Plain http never leaves this machine.
@@ -116,7 +116,7 @@ impl Web {
 
     async fn exchange(&self, method: Method, url: &str, body: Bytes) -> Result<Response, Error> {
         let uri = Self::check(url)?;
-        if let (Some("https"), Some(error)) = (uri.scheme_str(), &self.without_roots) {
+        if let (Some("https"), Some(error)) = (uri.scheme_str(), &self.roots_error) {
             return Err(error.clone());
         }
         let proxy = if uri.scheme_str() == Some("https") { (self.proxy_for)(&uri)? } else { None };
@@ -132,7 +132,7 @@ impl Web {
         let exchange = async {
             let answer = self.send(request, proxy).await.map_err(|error| failed(cause(&error)))?;
             let (head, body) = answer.into_parts();
-            let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
+            let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
             let body = body.map_err(|error| failed(error.to_string()))?.to_bytes();
             let (status, headers) = (head.status, head.headers);
             Ok(Response { status, headers, body, address: url.to_owned() })

@@ -10,14 +10,14 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// The lowest file descriptor for accepted sockets (`FD_SETSIZE`). `select` only works with lower
 /// descriptors, and the PKCS#11 modules of network HSMs may use it.
-pub const FIRST_ACCEPTED: u16 = 1024;
+pub const ACCEPTED_FD_MIN: u16 = 1024;
 
-/// Accepts a connection and moves it to descriptor [`FIRST_ACCEPTED`] or higher, if the process's
+/// Accepts a connection and moves it to descriptor [`ACCEPTED_FD_MIN`] or higher, if the process's
 /// descriptor limit allows.
 pub async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, SocketAddr)> {
     let (mut stream, from) = listener.accept().await?;
-    if stream.as_raw_fd() < FIRST_ACCEPTED.into()
-        && let Ok(higher) = fcntl_dupfd_cloexec(&stream, FIRST_ACCEPTED.into())
+    if stream.as_raw_fd() < ACCEPTED_FD_MIN.into()
+        && let Ok(higher) = fcntl_dupfd_cloexec(&stream, ACCEPTED_FD_MIN.into())
     {
         stream = TcpStream::from_std(higher.into())?;
     }

@@ -9,18 +9,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::source::Source;
 
 /// A connection's sequence number. Newer connections have larger numbers.
-pub(crate) type Number = u64;
+pub(crate) type ConnectionId = u64;
 
 #[derive(Debug)]
-pub(crate) struct Crowd<T> {
-    by_source: BTreeMap<Source, BTreeMap<Number, T>>,
+pub(crate) struct EvictionQueue<T> {
+    by_source: BTreeMap<Source, BTreeMap<ConnectionId, T>>,
     /// Each source's connection count and oldest connection, sorted so that the last entry is
     /// evicted first.
-    ranks: BTreeSet<(usize, Reverse<Number>, Source)>,
+    ranks: BTreeSet<(usize, Reverse<ConnectionId>, Source)>,
     len: usize,
 }
 
-impl<T> Crowd<T> {
+impl<T> EvictionQueue<T> {
     pub(crate) fn new() -> Self {
         Self { by_source: BTreeMap::new(), ranks: BTreeSet::new(), len: 0 }
     }
@@ -33,12 +33,12 @@ impl<T> Crowd<T> {
         self.by_source.get(&source)?.values().next()
     }
 
-    pub(crate) fn insert(&mut self, source: Source, number: Number, value: T) {
-        self.change(source, |own| own.insert(number, value));
+    pub(crate) fn insert(&mut self, source: Source, number: ConnectionId, value: T) {
+        self.update_source(source, |connections| connections.insert(number, value));
     }
 
-    pub(crate) fn remove(&mut self, source: Source, number: Number) -> Option<T> {
-        self.change(source, |own| own.remove(&number))
+    pub(crate) fn remove(&mut self, source: Source, number: ConnectionId) -> Option<T> {
+        self.update_source(source, |connections| connections.remove(&number))
     }
 
     pub(crate) fn evict(&mut self) -> Option<T> {
@@ -46,23 +46,24 @@ impl<T> Crowd<T> {
         self.remove(source, oldest)
     }
 
-    fn change<R>(
+    fn update_source<R>(
         &mut self,
         source: Source,
-        change: impl FnOnce(&mut BTreeMap<Number, T>) -> R,
+        change: impl FnOnce(&mut BTreeMap<ConnectionId, T>) -> R,
     ) -> R {
-        let rank =
-            |own: &BTreeMap<Number, T>| Some((own.len(), Reverse(*own.keys().next()?), source));
-        let mut own = self.by_source.remove(&source).unwrap_or_default();
-        if let Some(rank) = rank(&own) {
+        let rank = |connections: &BTreeMap<ConnectionId, T>| {
+            Some((connections.len(), Reverse(*connections.keys().next()?), source))
+        };
+        let mut connections = self.by_source.remove(&source).unwrap_or_default();
+        if let Some(rank) = rank(&connections) {
             self.ranks.remove(&rank);
         }
-        self.len -= own.len();
-        let changed = change(&mut own);
-        self.len += own.len();
-        if let Some(rank) = rank(&own) {
+        self.len -= connections.len();
+        let changed = change(&mut connections);
+        self.len += connections.len();
+        if let Some(rank) = rank(&connections) {
             self.ranks.insert(rank);
-            self.by_source.insert(source, own);
+            self.by_source.insert(source, connections);
         }
         changed
     }
@@ -75,22 +76,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_source_with_the_most_loses_its_oldest() {
+    fn evicts_oldest_connection_of_busiest_source() {
         for (sources, order) in
             [("abc", &[0, 1, 2][..]), ("abbb", &[1, 2, 0, 3]), ("abcbc", &[1, 2, 0, 3, 4])]
         {
-            let mut crowd = Crowd::new();
+            let mut queue = EvictionQueue::new();
             for (source, number) in sources.bytes().zip(0..) {
-                crowd.insert(IpAddr::from([192, 0, 2, source]).into(), number, number);
+                queue.insert(IpAddr::from([192, 0, 2, source]).into(), number, number);
             }
-            assert_eq!(crowd.len(), order.len());
+            assert_eq!(queue.len(), order.len());
             assert_eq!(
-                std::iter::from_fn(|| crowd.evict()).collect::<Vec<_>>(),
+                std::iter::from_fn(|| queue.evict()).collect::<Vec<_>>(),
                 order,
                 "{sources}"
             );
             assert!(
-                crowd.len() == 0 && crowd.by_source.is_empty(),
+                queue.len() == 0 && queue.by_source.is_empty(),
                 "a source that left takes no memory"
             );
         }

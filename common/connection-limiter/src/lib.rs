@@ -1,6 +1,6 @@
 //! Limits the number of open connections on a listener.
 //!
-//! If a full listener stopped accepting, one client could lock out all others. A [`Lobby`] instead
+//! If a full listener stopped accepting, one client could lock out all others. A [`ConnectionLimiter`] instead
 //! accepts every new connection and evicts an old one, preferably an unauthenticated connection
 //! from the source address that has the most.
 //!
@@ -13,6 +13,6 @@ mod eviction;
 mod limiter;
 mod source;
 
-pub use accept::{FIRST_ACCEPTED, accept};
-pub use limiter::{Lobby, Place};
+pub use accept::{ACCEPTED_FD_MIN, accept};
+pub use limiter::{ConnectionLimiter, ConnectionPermit};
 pub use source::Source;

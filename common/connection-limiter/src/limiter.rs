@@ -8,55 +8,59 @@ use std::task::Poll;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
-use crate::eviction::{Crowd, Number};
+use crate::eviction::{ConnectionId, EvictionQueue};
 use crate::source::Source;
 
 /// Limits the open connections of one listener. Clones share the same state.
 #[derive(Clone, Debug)]
-pub struct Lobby(Arc<Inner>);
+pub struct ConnectionLimiter(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     max: usize,
-    guests: Mutex<Guests>,
+    connections: Mutex<ConnectionTable>,
     /// Each open connection holds one semaphore permit, including evicted connections that have not
     /// closed yet.
     descriptors: Arc<Semaphore>,
-    turn: Turn,
+    work_lock: WorkLock,
 }
 
 #[derive(Debug)]
-struct Guests {
-    last: Number,
-    strangers: Crowd<Guest>,
-    known: Crowd<Guest>,
+struct ConnectionTable {
+    last: ConnectionId,
+    unauthenticated: EvictionQueue<ConnectionEntry>,
+    authenticated: EvictionQueue<ConnectionEntry>,
 }
 
 #[derive(Clone, Debug)]
-struct Guest {
+struct ConnectionEntry {
     evicted: CancellationToken,
     /// Serializes expensive work among the unauthenticated connections of one source address.
-    turn: Arc<Turn>,
+    work_lock: Arc<WorkLock>,
 }
 
 /// A fair lock: waiters acquire it in FIFO order.
-type Turn = tokio::sync::Mutex<()>;
+type WorkLock = tokio::sync::Mutex<()>;
 
 /// Counts one connection against the limit until it is dropped.
 #[derive(Debug)]
-pub struct Place {
-    lobby: Lobby,
+pub struct ConnectionPermit {
+    limiter: ConnectionLimiter,
     source: Source,
-    number: Number,
-    guest: Guest,
+    number: ConnectionId,
+    entry: ConnectionEntry,
     _descriptor: OwnedSemaphorePermit,
 }
 
-impl Lobby {
+impl ConnectionLimiter {
     pub fn new(max: usize) -> Self {
-        let guests = Mutex::new(Guests { last: 0, strangers: Crowd::new(), known: Crowd::new() });
+        let connections = Mutex::new(ConnectionTable {
+            last: 0,
+            unauthenticated: EvictionQueue::new(),
+            authenticated: EvictionQueue::new(),
+        });
         let descriptors = Arc::new(Semaphore::new(Self::descriptors(max)));
-        Self(Arc::new(Inner { max, guests, descriptors, turn: Turn::default() }))
+        Self(Arc::new(Inner { max, connections, descriptors, work_lock: WorkLock::default() }))
     }
 
     /// Returns how many file descriptors a limiter for `max` connections can use. This exceeds
@@ -67,58 +71,74 @@ impl Lobby {
 
     /// Admits a new, unauthenticated connection, evicting another if the limit is reached. Waits
     /// only for evicted connections to close.
-    pub async fn enter(&self, source: Source) -> Place {
+    pub async fn admit(&self, source: Source) -> ConnectionPermit {
         let descriptor = Arc::clone(&self.0.descriptors).acquire_owned().await;
         let descriptor = descriptor.expect("the semaphore is never closed");
-        let mut guests = self.guests();
-        let Guests { last, strangers, known } = &mut *guests;
-        if strangers.len() + known.len() >= self.0.max {
+        let mut connections = self.connections();
+        let ConnectionTable { last, unauthenticated, authenticated } = &mut *connections;
+        if unauthenticated.len() + authenticated.len() >= self.0.max {
             // Keep a tenth of the capacity for unauthenticated connections, so that new clients
             // have time to authenticate.
-            let crowd = if strangers.len() > self.0.max / 10 { &mut *strangers } else { known };
-            if let Some(guest) = crowd.evict() {
-                guest.evicted.cancel();
+            let queue = if unauthenticated.len() > self.0.max / 10 {
+                &mut *unauthenticated
+            } else {
+                authenticated
+            };
+            if let Some(entry) = queue.evict() {
+                entry.evicted.cancel();
             }
         }
-        let turn = strangers.oldest_of(source).map(|other| Arc::clone(&other.turn));
-        let guest = Guest { evicted: CancellationToken::new(), turn: turn.unwrap_or_default() };
+        let turn = unauthenticated.oldest_of(source).map(|other| Arc::clone(&other.work_lock));
+        let entry = ConnectionEntry {
+            evicted: CancellationToken::new(),
+            work_lock: turn.unwrap_or_default(),
+        };
         *last += 1;
-        strangers.insert(source, *last, guest.clone());
-        Place { lobby: self.clone(), source, number: *last, guest, _descriptor: descriptor }
+        unauthenticated.insert(source, *last, entry.clone());
+        ConnectionPermit {
+            limiter: self.clone(),
+            source,
+            number: *last,
+            entry,
+            _descriptor: descriptor,
+        }
     }
 
     /// Returns how many more connections can be admitted without an eviction.
-    pub fn free(&self) -> usize {
-        let guests = self.guests();
-        self.0.max.saturating_sub(guests.strangers.len() + guests.known.len())
+    pub fn available(&self) -> usize {
+        let connections = self.connections();
+        self.0
+            .max
+            .saturating_sub(connections.unauthenticated.len() + connections.authenticated.len())
     }
 
-    fn guests(&self) -> MutexGuard<'_, Guests> {
-        self.0.guests.lock().unwrap_or_else(PoisonError::into_inner)
+    fn connections(&self) -> MutexGuard<'_, ConnectionTable> {
+        self.0.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Place {
+impl ConnectionPermit {
     /// Waits until this connection is evicted. The caller must then close it promptly.
     pub async fn evicted(&self) {
-        self.guest.evicted.cancelled().await;
+        self.entry.evicted.cancelled().await;
     }
 
     /// Marks the connection as authenticated, so that unauthenticated connections are evicted
     /// first.
-    pub fn mark_known(&self) {
-        let mut guests = self.lobby.guests();
-        if let Some(guest) = guests.strangers.remove(self.source, self.number) {
-            guests.known.insert(self.source, self.number, guest);
+    pub fn mark_authenticated(&self) {
+        let mut connections = self.limiter.connections();
+        if let Some(entry) = connections.unauthenticated.remove(self.source, self.number) {
+            connections.authenticated.insert(self.source, self.number, entry);
         }
     }
 
     /// Runs expensive work for one connection at a time, round-robin across source addresses. The
     /// lock is held only while `work` is being polled, never while it waits for the peer.
-    pub async fn in_turns<T>(&self, work: impl Future<Output = T>) -> T {
+    pub async fn run_serialized<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         loop {
-            let mut turn = Some((self.guest.turn.lock().await, self.lobby.0.turn.lock().await));
+            let mut turn =
+                Some((self.entry.work_lock.lock().await, self.limiter.0.work_lock.lock().await));
             let step = poll_fn(|context| match turn.take() {
                 Some(_held) => work.as_mut().poll(context).map(Some),
                 None => Poll::Ready(None),
@@ -130,11 +150,11 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut guests = self.lobby.guests();
-        guests.strangers.remove(self.source, self.number);
-        guests.known.remove(self.source, self.number);
+        let mut connections = self.limiter.connections();
+        connections.unauthenticated.remove(self.source, self.number);
+        connections.authenticated.remove(self.source, self.number);
     }
 }
 
@@ -150,46 +170,50 @@ mod tests {
         IpAddr::from([192, 0, 2, number]).into()
     }
 
-    fn stays(place: &Place) -> bool {
-        !place.guest.evicted.is_cancelled()
+    fn is_admitted(permit: &ConnectionPermit) -> bool {
+        !permit.entry.evicted.is_cancelled()
     }
 
     #[tokio::test]
-    async fn a_flood_takes_the_place_of_nobody_else() {
-        let lobby = Lobby::new(20);
-        let (known, other) = (lobby.enter(source(1)).await, lobby.enter(source(2)).await);
-        known.mark_known();
+    async fn flood_evicts_only_its_own_connections() {
+        let limiter = ConnectionLimiter::new(20);
+        let (authenticated, other) =
+            (limiter.admit(source(1)).await, limiter.admit(source(2)).await);
+        authenticated.mark_authenticated();
         let mut flood = Vec::new();
         for _ in 0..100 {
-            flood.push(lobby.enter(source(1)).await);
-            assert!(flood.last().is_some_and(stays));
-            flood.retain(stays);
+            flood.push(limiter.admit(source(1)).await);
+            assert!(flood.last().is_some_and(is_admitted));
+            flood.retain(is_admitted);
         }
-        assert!(stays(&known) && stays(&other));
-        assert_eq!((flood.len(), lobby.free()), (18, 0));
-        drop((flood, known));
-        assert_eq!(lobby.free(), 19);
+        assert!(is_admitted(&authenticated) && is_admitted(&other));
+        assert_eq!((flood.len(), limiter.available()), (18, 0));
+        drop((flood, authenticated));
+        assert_eq!(limiter.available(), 19);
     }
 
     #[tokio::test]
-    async fn known_connections_leave_room_to_become_known() {
-        let lobby = Lobby::new(20);
-        let mut known = Vec::new();
+    async fn capacity_is_reserved_for_new_connections() {
+        let limiter = ConnectionLimiter::new(20);
+        let mut authenticated = Vec::new();
         for _ in 0..20 {
-            known.push(lobby.enter(source(1)).await);
+            authenticated.push(limiter.admit(source(1)).await);
         }
-        known.iter().for_each(Place::mark_known);
-        let new = [lobby.enter(source(2)).await, lobby.enter(source(2)).await];
-        assert!(new.iter().all(stays));
-        assert_eq!(known.iter().position(stays), Some(2));
+        authenticated.iter().for_each(ConnectionPermit::mark_authenticated);
+        let new = [limiter.admit(source(2)).await, limiter.admit(source(2)).await];
+        assert!(new.iter().all(is_admitted));
+        assert_eq!(authenticated.iter().position(is_admitted), Some(2));
     }
 
     #[tokio::test]
-    async fn who_waits_for_the_other_side_holds_no_turn() {
-        let lobby = Lobby::new(2);
-        let (slow, quick) = (lobby.enter(source(1)).await, lobby.enter(source(1)).await);
+    async fn work_lock_is_released_while_waiting_for_peer() {
+        let limiter = ConnectionLimiter::new(2);
+        let (slow, quick) = (limiter.admit(source(1)).await, limiter.admit(source(1)).await);
         let (send, receive) = oneshot::channel();
-        let (got, _) = tokio::join!(slow.in_turns(receive), quick.in_turns(async { send.send(7) }));
+        let (got, _) = tokio::join!(
+            slow.run_serialized(receive),
+            quick.run_serialized(async { send.send(7) })
+        );
         assert_eq!(got, Ok(7));
     }
 }

@@ -10,7 +10,7 @@ use crate::foreign::ForeignFormat;
 /// Why a file was rejected. Messages never include its contents. `FILE` in a suggested command is a
 /// placeholder for the path.
 #[derive(Debug, Error)]
-pub enum Refused {
+pub enum FileErrorKind {
     #[error("{0}")]
     Io(#[from] io::Error),
     #[error("it is a directory")]
@@ -24,9 +24,9 @@ pub enum Refused {
     #[error("it is not UTF-8 text")]
     NotText,
     #[error("it has {0} words, and one is expected")]
-    Words(usize),
-    #[error("it has no {wanted} in PEM{}", but(found))]
-    Lacks { wanted: &'static str, found: Vec<String> },
+    TooManyWords(usize),
+    #[error("it has no {wanted} in PEM{}", describe_found_labels(found))]
+    MissingSection { wanted: &'static str, found: Vec<String> },
     #[error("it has {found}: convert it with `{command}`")]
     Convertible { found: &'static str, command: &'static str },
     #[error(transparent)]
@@ -34,7 +34,7 @@ pub enum Refused {
     #[error("its section {0:?} is not valid base64")]
     Base64(String),
     #[error("its section {0:?} has no end: a part of the file is missing")]
-    Cut(String),
+    Truncated(String),
     #[error("it is binary, not PEM: convert it with `{0}`")]
     Binary(&'static str),
     #[error(
@@ -49,21 +49,21 @@ pub enum Refused {
     OpenSsh,
 }
 
-impl Refused {
+impl FileErrorKind {
     /// Adds the file's path to the error.
-    pub fn at(self, path: &Path) -> Unread {
-        Unread { path: path.to_path_buf(), why: self }
+    pub fn with_path(self, path: &Path) -> FileReadError {
+        FileReadError { path: path.to_path_buf(), kind: self }
     }
 }
 
 /// An error from reading a file, with the file's path.
 #[derive(Debug, Error)]
-#[error("{}: {why}", path.display())]
-pub struct Unread {
+#[error("{}: {kind}", path.display())]
+pub struct FileReadError {
     pub path: PathBuf,
-    pub why: Refused,
+    pub kind: FileErrorKind,
 }
 
-fn but(labels: &[String]) -> String {
+fn describe_found_labels(labels: &[String]) -> String {
     if labels.is_empty() { String::new() } else { format!(", but {}", labels.join(", ")) }
 }

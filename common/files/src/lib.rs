@@ -17,7 +17,7 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
-pub use error::{Refused, Unread};
+pub use error::{FileErrorKind, FileReadError};
 pub use foreign::ForeignFormat;
 pub use lines::{entries, word};
 pub use text::{decode_text, text};
@@ -27,33 +27,33 @@ pub use text::{decode_text, text};
 pub const BYTES_MAX: u64 = 16 << 20;
 
 /// Reads a whole file. For `/dev/stdin`, reads the already open standard input.
-pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unread> {
-    let whole = || -> Result<_, Refused> {
+pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileReadError> {
+    let read_all = || -> Result<_, FileErrorKind> {
         // Under `sudo -u`, standard input belongs to another user, so reopening it would fail.
         if path == Path::new("/dev/stdin") {
-            return limited(io::stdin());
+            return read_limited(io::stdin());
         }
         let file = File::open(path)?;
         if file.metadata()?.is_dir() {
-            return Err(Refused::Directory);
+            return Err(FileErrorKind::Directory);
         }
-        limited(file)
+        read_limited(file)
     };
-    whole().map_err(|why| why.at(path))
+    read_all().map_err(|why| why.with_path(path))
 }
 
 /// Reads a file and decodes it as UTF-8 with [`text`].
-pub fn read_text(path: &Path) -> Result<Zeroizing<String>, Unread> {
-    text(read(path)?).map_err(|why| why.at(path))
+pub fn read_text(path: &Path) -> Result<Zeroizing<String>, FileReadError> {
+    text(read(path)?).map_err(|why| why.with_path(path))
 }
 
-fn limited(source: impl Read) -> Result<Zeroizing<Vec<u8>>, Refused> {
+fn read_limited(source: impl Read) -> Result<Zeroizing<Vec<u8>>, FileErrorKind> {
     // Preallocate enough for ordinary files, because reallocation leaves copies of secrets in
     // memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(64 << 10));
     source.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > BYTES_MAX {
-        Err(Refused::TooLong { max: BYTES_MAX })
+        Err(FileErrorKind::TooLong { max: BYTES_MAX })
     } else {
         Ok(bytes)
     }
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_can_not_be_read_is_named() {
+    fn read_errors_include_the_path() {
         let directory = tempfile::tempdir().unwrap();
         let [long, missing] = ["long", "missing"].map(|name| directory.path().join(name));
         File::create(&long).unwrap().set_len(BYTES_MAX + 1).unwrap();
@@ -73,9 +73,9 @@ mod tests {
             (missing.as_path(), "No such file"),
             (long.as_path(), "it is longer than 16 MiB"),
         ] {
-            let refused = read(path).unwrap_err().to_string();
-            assert!(refused.starts_with(&path.display().to_string()), "{refused}");
-            assert!(refused.contains(why), "{refused}");
+            let error = read(path).unwrap_err().to_string();
+            assert!(error.starts_with(&path.display().to_string()), "{error}");
+            assert!(error.contains(why), "{error}");
         }
     }
 }

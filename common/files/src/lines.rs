@@ -1,14 +1,14 @@
 //! Parses files that contain a single word, or one entry per line.
 
-use crate::Refused;
+use crate::FileErrorKind;
 
 /// Returns the only word in `text`, such as a token. Fails if there are none or several.
-pub fn word(text: &str) -> Result<&str, Refused> {
+pub fn word(text: &str) -> Result<&str, FileErrorKind> {
     let mut words = text.split_whitespace();
     match (words.next(), words.count()) {
-        (None, _) => Err(Refused::Empty),
+        (None, _) => Err(FileErrorKind::Empty),
         (Some(word), 0) => Ok(word),
-        (Some(_), more) => Err(Refused::Words(more + 1)),
+        (Some(_), more) => Err(FileErrorKind::TooManyWords(more + 1)),
     }
 }
 
@@ -34,7 +34,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_and_blank_lines_are_no_entries() {
+    fn comments_and_blank_lines_are_skipped() {
         let text = "# ours\r\n\r\n age1a # alice\r\nage1b\t\n#\n  # c";
         assert_eq!(entries(text).collect::<Vec<_>>(), [(3, "age1a"), (4, "age1b")]);
     }

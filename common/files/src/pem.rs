@@ -10,15 +10,15 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use zeroize::Zeroizing;
 
-use crate::Refused;
+use crate::FileErrorKind;
 use crate::foreign::{ForeignFormat, enter_sequence};
 use crate::text::{decode_text, is_utf16};
 
-const LINE: usize = 64;
+const LINE_LENGTH: usize = 64;
 const KEY_FROM_DER: &str = "openssl pkey -inform DER -in FILE -out PEM";
 
 /// The PEM labels of unencrypted private keys.
-const PRIVATE: [&str; 3] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"];
+const PRIVATE_KEY_LABELS: [&str; 3] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"];
 
 /// The usual paths of the operating system's root CA bundle.
 pub const SYSTEM_ROOTS: [&str; 3] =
@@ -27,12 +27,12 @@ pub const SYSTEM_ROOTS: [&str; 3] =
 pub const SSL_CERT_FILE: &str = "SSL_CERT_FILE";
 
 /// Returns all certificates of a PEM file, in order. Also accepts a single DER certificate.
-pub fn certificates(bytes: &[u8]) -> Result<String, Refused> {
+pub fn certificates(bytes: &[u8]) -> Result<String, FileErrorKind> {
     if is_der_certificate(bytes) {
         let body = STANDARD.encode(bytes).into();
         return Ok(Section { label: "CERTIFICATE", body, encrypted: false }.to_pem().to_string());
     }
-    let text = readable(bytes, "openssl x509 -inform DER -in FILE -out PEM")?;
+    let text = decode_pem_text(bytes, "openssl x509 -inform DER -in FILE -out PEM")?;
     let sections = sections(&text)?;
     let mut certificates = String::new();
     for section in sections.iter().filter(|section| section.label == "CERTIFICATE") {
@@ -46,7 +46,7 @@ pub fn certificates(bytes: &[u8]) -> Result<String, Refused> {
         certificates.push_str(&section.to_pem());
     }
     if certificates.is_empty() {
-        Err(lacks("certificate", &text, &sections))
+        Err(missing_section_error("certificate", &text, &sections))
     } else {
         Ok(certificates)
     }
@@ -54,31 +54,32 @@ pub fn certificates(bytes: &[u8]) -> Result<String, Refused> {
 
 /// Returns the decoded bytes of every unencrypted private key in a file, of any type. Fails if
 /// there is none.
-pub fn decoded_private_keys(bytes: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, Refused> {
-    let text = readable(bytes, KEY_FROM_DER)?;
+pub fn decoded_private_keys(bytes: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, FileErrorKind> {
+    let text = decode_pem_text(bytes, KEY_FROM_DER)?;
     let sections = sections(&text)?;
     let keys = sections.iter().filter(|it| it.label.ends_with("PRIVATE KEY") && !it.encrypted);
     let keys = keys.map(Section::decode).collect::<Result<Vec<_>, _>>()?;
-    if keys.is_empty() { Err(lacks_private_key(&text, &sections)) } else { Ok(keys) }
+    if keys.is_empty() { Err(missing_private_key_error(&text, &sections)) } else { Ok(keys) }
 }
 
 /// Returns the first unencrypted PKCS#8, RSA or EC private key of a file, in PEM.
-pub fn private_key(bytes: &[u8]) -> Result<Zeroizing<String>, Refused> {
-    let text = readable(bytes, KEY_FROM_DER)?;
+pub fn private_key(bytes: &[u8]) -> Result<Zeroizing<String>, FileErrorKind> {
+    let text = decode_pem_text(bytes, KEY_FROM_DER)?;
     let sections = sections(&text)?;
-    let plain = |section: &&Section<'_>| PRIVATE.contains(&section.label) && !section.encrypted;
+    let plain =
+        |section: &&Section<'_>| PRIVATE_KEY_LABELS.contains(&section.label) && !section.encrypted;
     let key = sections.iter().find(plain).map(Section::to_pem);
-    key.ok_or_else(|| lacks_private_key(&text, &sections))
+    key.ok_or_else(|| missing_private_key_error(&text, &sections))
 }
 
 /// Returns the base64 body of the `PUBLIC KEY` section, or the whole text if it has no PEM
 /// sections.
-pub fn public_key(text: &str) -> Result<String, Refused> {
+pub fn public_key(text: &str) -> Result<String, FileErrorKind> {
     let sections = sections(text)?;
     match sections.iter().find(|section| section.label == "PUBLIC KEY") {
         Some(key) => Ok(key.body.to_string()),
-        None if sections.is_empty() => Ok(joined(text).to_string()),
-        None => Err(lacks("public key", text, &sections)),
+        None if sections.is_empty() => Ok(join_lines(text).to_string()),
+        None => Err(missing_section_error("public key", text, &sections)),
     }
 }
 
@@ -90,22 +91,22 @@ struct Section<'a> {
 }
 
 impl Section<'_> {
-    fn decode(&self) -> Result<Zeroizing<Vec<u8>>, Refused> {
+    fn decode(&self) -> Result<Zeroizing<Vec<u8>>, FileErrorKind> {
         let mut bytes = Zeroizing::new(Vec::new());
         let decoded = STANDARD_NO_PAD.decode_vec(self.body.trim_end_matches('='), &mut bytes);
-        decoded.map(|()| bytes).map_err(|_| Refused::Base64(self.label.to_owned()))
+        decoded.map(|()| bytes).map_err(|_| FileErrorKind::Base64(self.label.to_owned()))
     }
 
     fn to_pem(&self) -> Zeroizing<String> {
         let Self { label, body, .. } = self;
-        let lines = body.len() / LINE + 1;
+        let lines = body.len() / LINE_LENGTH + 1;
         let mut pem =
             Zeroizing::new(String::with_capacity(body.len() + lines + 2 * label.len() + 64));
         pem.push_str("-----BEGIN ");
         pem.push_str(label);
         pem.push_str("-----\n");
         let mut rest = body.as_str();
-        while let Some((at, _)) = rest.char_indices().nth(LINE) {
+        while let Some((at, _)) = rest.char_indices().nth(LINE_LENGTH) {
             pem.push_str(&rest[..at]);
             pem.push('\n');
             rest = &rest[at..];
@@ -120,22 +121,25 @@ impl Section<'_> {
 
 /// Decodes a PEM file as text. Invalid UTF-8 is tolerated, because comments between sections may
 /// use any encoding.
-fn readable(bytes: &[u8], from_der: &'static str) -> Result<Zeroizing<String>, Refused> {
+fn decode_pem_text(
+    bytes: &[u8],
+    from_der: &'static str,
+) -> Result<Zeroizing<String>, FileErrorKind> {
     if is_utf16(bytes) {
-        return decode_text(bytes).ok_or(Refused::Utf16);
+        return decode_text(bytes).ok_or(FileErrorKind::Utf16);
     }
     // A text file may have a usable section after one in a foreign format.
     if let Some(format) = ForeignFormat::detect(bytes).filter(|_| !bytes.starts_with(b"-----")) {
         return Err(format.into());
     }
     if is_der_certificate(bytes) {
-        return Err(Refused::Lacks {
+        return Err(FileErrorKind::MissingSection {
             wanted: "private key",
             found: vec!["a certificate in DER".into()],
         });
     }
     if der_sequence(bytes).is_some() {
-        return Err(Refused::Binary(from_der));
+        return Err(FileErrorKind::Binary(from_der));
     }
     Ok(Zeroizing::new(String::from_utf8_lossy(bytes).into_owned()))
 }
@@ -162,7 +166,7 @@ fn der_sequence(bytes: &[u8]) -> Option<&[u8]> {
     (content.len() <= length && !bytes.is_ascii()).then_some(content)
 }
 
-fn sections(text: &str) -> Result<Vec<Section<'_>>, Refused> {
+fn sections(text: &str) -> Result<Vec<Section<'_>>, FileErrorKind> {
     let mut sections = Vec::new();
     let mut rest = text;
     while let Some((_, begun)) = rest.split_once("-----BEGIN ") {
@@ -172,45 +176,50 @@ fn sections(text: &str) -> Result<Vec<Section<'_>>, Refused> {
             continue;
         };
         let end = format!("-----END {label}-----");
-        let (body, after) =
-            body.split_once(end.as_str()).ok_or_else(|| Refused::Cut(label.to_owned()))?;
+        let (body, after) = body
+            .split_once(end.as_str())
+            .ok_or_else(|| FileErrorKind::Truncated(label.to_owned()))?;
         let encrypted = label.starts_with("ENCRYPTED ")
             || (body.contains("Proc-Type:") && body.contains("ENCRYPTED"));
-        sections.push(Section { label, body: joined(body), encrypted });
+        sections.push(Section { label, body: join_lines(body), encrypted });
         rest = after;
     }
     Ok(sections)
 }
 
 fn is_label(label: &str) -> bool {
-    label.len() <= LINE && label.chars().all(|it| it.is_ascii_graphic() || it == ' ')
+    label.len() <= LINE_LENGTH && label.chars().all(|it| it.is_ascii_graphic() || it == ' ')
 }
 
 /// Removes whitespace, escaped line breaks and invisible characters from a PEM body.
-fn joined(body: &str) -> Zeroizing<String> {
+fn join_lines(body: &str) -> Zeroizing<String> {
     let mut joined = Zeroizing::new(String::with_capacity(body.len()));
     for piece in body.split("\\n").flat_map(|piece| piece.split("\\r")) {
-        joined.extend(piece.chars().filter(|it| !it.is_whitespace() && !is_unseen(*it)));
+        joined.extend(piece.chars().filter(|it| !it.is_whitespace() && !is_invisible(*it)));
     }
     joined
 }
 
-fn is_unseen(letter: char) -> bool {
+fn is_invisible(letter: char) -> bool {
     matches!(letter, '\u{feff}' | '\u{200b}'..='\u{200d}' | '\u{2060}')
 }
 
-fn lacks_private_key(text: &str, sections: &[Section<'_>]) -> Refused {
+fn missing_private_key_error(text: &str, sections: &[Section<'_>]) -> FileErrorKind {
     if sections.iter().any(|section| section.encrypted) {
-        Refused::Encrypted
+        FileErrorKind::Encrypted
     } else if sections.iter().any(|section| section.label == "OPENSSH PRIVATE KEY") {
-        Refused::OpenSsh
+        FileErrorKind::OpenSsh
     } else {
-        lacks("private key", text, sections)
+        missing_section_error("private key", text, sections)
     }
 }
 
-fn lacks(wanted: &'static str, text: &str, sections: &[Section<'_>]) -> Refused {
-    let start = text.trim_start_matches(|it: char| it.is_whitespace() || is_unseen(it));
+fn missing_section_error(
+    wanted: &'static str,
+    text: &str,
+    sections: &[Section<'_>],
+) -> FileErrorKind {
+    let start = text.trim_start_matches(|it: char| it.is_whitespace() || is_invisible(it));
     if let Some(format) = ForeignFormat::detect(start.as_bytes()) {
         return format.into();
     }
@@ -228,10 +237,10 @@ fn lacks(wanted: &'static str, text: &str, sections: &[Section<'_>]) -> Refused 
         }
         _ => {
             let found = sections.iter().map(|it| it.label.to_owned()).collect();
-            return Refused::Lacks { wanted, found };
+            return FileErrorKind::MissingSection { wanted, found };
         }
     };
-    Refused::Convertible { found, command }
+    FileErrorKind::Convertible { found, command }
 }
 
 #[cfg(test)]
@@ -246,12 +255,12 @@ mod tests {
         -----END PRIVATE KEY-----\n";
 
     fn certificate(letter: &str) -> String {
-        let line = letter.repeat(LINE);
+        let line = letter.repeat(LINE_LENGTH);
         format!("-----BEGIN CERTIFICATE-----\n{line}\n{line}\nAA==\n-----END CERTIFICATE-----\n")
     }
 
     #[test]
-    fn a_pasted_key_is_read_as_the_one_that_was_copied() {
+    fn pasted_keys_are_normalized() {
         let lines: Vec<&str> = KEY.lines().collect();
         let pasted = [
             KEY.to_owned(),
@@ -280,14 +289,14 @@ mod tests {
     }
 
     #[test]
-    fn every_certificate_is_taken_and_nothing_else() {
+    fn extracts_only_certificates() {
         let both = certificate("A") + &certificate("B");
         let bundle = format!("# roots\r\n{}{KEY}\n{}", certificate("A"), certificate("B"));
         assert_eq!(certificates(bundle.replace('\n', "\r\n").as_bytes()).unwrap(), both);
     }
 
     #[test]
-    fn what_is_no_key_is_told_with_the_command_that_helps() {
+    fn unusable_key_error_suggests_a_command() {
         let section = |label: &str| KEY.replace("PRIVATE KEY", label).into_bytes();
         let old = "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES\n\nAAAA\n\
                    -----END RSA PRIVATE KEY-----\n";
@@ -306,11 +315,11 @@ mod tests {
             ),
             (b"\xff\xfe-\0-".to_vec(), "iconv -f UTF-16"),
         ] {
-            let refused = private_key(&bytes).unwrap_err().to_string();
-            assert!(refused.contains(why), "{refused}");
+            let error = private_key(&bytes).unwrap_err().to_string();
+            assert!(error.contains(why), "{error}");
         }
-        let refused = certificates(KEY.as_bytes()).unwrap_err().to_string();
-        assert_eq!(refused, "it has no certificate in PEM, but PRIVATE KEY");
+        let error = certificates(KEY.as_bytes()).unwrap_err().to_string();
+        assert_eq!(error, "it has no certificate in PEM, but PRIVATE KEY");
         assert!(certificates(&[0x30, 0x82, 1, 0, 0x30]).unwrap_err().to_string().contains("x509"));
     }
 

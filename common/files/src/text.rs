@@ -2,27 +2,27 @@
 
 use zeroize::Zeroizing;
 
-use crate::Refused;
+use crate::FileErrorKind;
 
-const MARK: &str = "\u{feff}";
+const BYTE_ORDER_MARK: &str = "\u{feff}";
 
 /// Decodes UTF-8 and strips leading byte-order marks. Line endings are unchanged.
-pub fn text(mut bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<String>, Refused> {
+pub fn text(mut bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<String>, FileErrorKind> {
     if is_utf16(&bytes) {
-        return Err(Refused::Utf16);
+        return Err(FileErrorKind::Utf16);
     }
-    let marks = bytes.len() - without_marks(&bytes).len();
+    let marks = bytes.len() - strip_byte_order_marks(&bytes).len();
     bytes.drain(..marks);
     // The bytes move into the string, so that no copy of a secret is left.
     match String::from_utf8(std::mem::take(&mut *bytes)) {
         Ok(text) if !text.contains('\0') => Ok(Zeroizing::new(text)),
         Ok(binary) => {
             drop(Zeroizing::new(binary));
-            Err(Refused::NotText)
+            Err(FileErrorKind::NotText)
         }
         Err(error) => {
             drop(Zeroizing::new(error.into_bytes()));
-            Err(Refused::NotText)
+            Err(FileErrorKind::NotText)
         }
     }
 }
@@ -43,8 +43,8 @@ pub fn decode_text(bytes: &[u8]) -> Option<Zeroizing<String>> {
     text(std::mem::take(&mut *decoded).into_bytes().into()).ok()
 }
 
-fn without_marks(mut bytes: &[u8]) -> &[u8] {
-    while let Some(rest) = bytes.strip_prefix(MARK.as_bytes()) {
+fn strip_byte_order_marks(mut bytes: &[u8]) -> &[u8] {
+    while let Some(rest) = bytes.strip_prefix(BYTE_ORDER_MARK.as_bytes()) {
         bytes = rest;
     }
     bytes
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_are_no_text_and_other_encodings_are_told() {
+    fn strips_bom_and_reports_other_encodings() {
         let utf16 = |text: &str, big: bool| -> Vec<u8> {
             let bytes = |unit: u16| if big { unit.to_be_bytes() } else { unit.to_le_bytes() };
             text.encode_utf16().flat_map(bytes).collect()
@@ -91,8 +91,8 @@ mod tests {
             (b"a\0b".to_vec(), "not UTF-8"),
             (vec![0; 32], "not UTF-8"),
         ] {
-            let refused = read(&bytes).unwrap_err();
-            assert!(refused.contains(why), "{bytes:?}: {refused}");
+            let error = read(&bytes).unwrap_err();
+            assert!(error.contains(why), "{bytes:?}: {error}");
         }
     }
 }

@@ -20,22 +20,22 @@ thread_local! {
 /// A caught panic, with its message.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("it panicked: {0}")]
-pub struct Panicked(pub String);
+pub struct CaughtPanic(pub String);
 
 /// Runs `work` and returns a panic as an error. After a panic, data that `work` was modifying may
 /// be inconsistent.
-pub fn contain<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
-    let outside = CONTAINED.replace(true);
+pub fn contain<T>(work: impl FnOnce() -> T) -> Result<T, CaughtPanic> {
+    let was_contained = CONTAINED.replace(true);
     let done = catch_unwind(AssertUnwindSafe(work));
-    CONTAINED.set(outside);
-    done.map_err(|payload| Panicked(said(&*payload)))
+    CONTAINED.set(was_contained);
+    done.map_err(|payload| CaughtPanic(panic_message(&*payload)))
 }
 
 /// Catches panics of a future, on any thread that polls it. Takes a pinned reference because moving
 /// the future in would double its memory use.
 pub fn contain_future<F: Future>(
     mut future: Pin<&mut F>,
-) -> impl Future<Output = Result<F::Output, Panicked>> {
+) -> impl Future<Output = Result<F::Output, CaughtPanic>> {
     poll_fn(move |context| match contain(|| future.as_mut().poll(context)) {
         Ok(Poll::Pending) => Poll::Pending,
         Ok(Poll::Ready(output)) => Poll::Ready(Ok(output)),
@@ -48,7 +48,7 @@ pub fn is_contained() -> bool {
     CONTAINED.get()
 }
 
-fn said(payload: &(dyn Any + Send)) -> String {
+fn panic_message(payload: &(dyn Any + Send)) -> String {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     text.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("nothing").to_owned()
 }
@@ -63,7 +63,10 @@ mod tests {
     fn only_contained_work_is_contained() {
         assert!(!is_contained());
         let inner = contain(|| {
-            assert_eq!(contain(|| panic!("inner {}", 1)), Err::<(), _>(Panicked("inner 1".into())));
+            assert_eq!(
+                contain(|| panic!("inner {}", 1)),
+                Err::<(), _>(CaughtPanic("inner 1".into()))
+            );
             is_contained()
         });
         assert_eq!(inner, Ok(true), "containment must continue after a nested call");
@@ -83,7 +86,7 @@ mod tests {
             tokio::task::yield_now().await;
             !is_contained()
         });
-        assert_eq!(done, Err::<(), _>(Panicked("late".into())));
+        assert_eq!(done, Err::<(), _>(CaughtPanic("late".into())));
         assert!(free, "other futures must not be contained");
     }
 }

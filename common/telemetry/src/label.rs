@@ -16,7 +16,7 @@ pub trait Labels: 'static {
     /// Returns every combination of label values, in series index order.
     fn all() -> impl Iterator<Item = Vec<&'static str>>;
 
-    fn place(&self) -> usize;
+    fn series_index(&self) -> usize;
 }
 
 impl<L: Label> Labels for L {
@@ -26,7 +26,7 @@ impl<L: Label> Labels for L {
         <L as Label>::all().map(|label| vec![label.word()])
     }
 
-    fn place(&self) -> usize {
+    fn series_index(&self) -> usize {
         <L as Label>::all().take_while(|label| label != self).count()
     }
 }
@@ -38,8 +38,8 @@ impl<A: Label, B: Label> Labels for (A, B) {
         <A as Label>::all().flat_map(|a| <B as Label>::all().map(move |b| vec![a.word(), b.word()]))
     }
 
-    fn place(&self) -> usize {
-        self.0.place() * <B as Label>::all().count() + self.1.place()
+    fn series_index(&self) -> usize {
+        self.0.series_index() * <B as Label>::all().count() + self.1.series_index()
     }
 }
 

@@ -18,11 +18,11 @@ mod static_vec;
 #[cfg(test)]
 mod tests;
 
-pub use dynamic_vec::Open;
+pub use dynamic_vec::DynamicVec;
 pub use label::{Label, Labels};
-pub use metric::{Described, Description, Metric, Shape};
-pub use series::{Counter, Gauge, Histogram, Seconds, Series, Value};
-pub use static_vec::Each;
+pub use metric::{AnyMetric, Metric, MetricDescription, MetricShape};
+pub use series::{Counter, Gauge, GaugeValue, Histogram, Seconds, Series};
+pub use static_vec::StaticVec;
 
 /// Renders all metrics of this process in the Prometheus text format.
 pub fn text() -> String {
@@ -42,7 +42,7 @@ pub fn text() -> String {
 ///     /// The duration of a sync.
 ///     SYNC_SECONDS: telemetry::Histogram = "example_sync_seconds" in telemetry::buckets::CALLS;
 ///     /// Entries that a member lacks.
-///     LAG: telemetry::Open<telemetry::Gauge> = "example_lag_entries" by ["node"];
+///     LAG: telemetry::DynamicVec<telemetry::Gauge> = "example_lag_entries" by ["node"];
 /// }
 /// SYNCS.inc();
 /// LAG.of(&["n1"]).set(3_u64);
@@ -67,6 +67,6 @@ macro_rules! metrics {
         )+
 
         /// All metrics of this crate.
-        pub static METRICS: &[&dyn $crate::Described] = &[$(&$id),+];
+        pub static METRICS: &[&dyn $crate::AnyMetric] = &[$(&$id),+];
     };
 }

@@ -9,7 +9,7 @@ use prometheus::{HistogramOpts, Opts, Result};
 
 /// The name, type, labels and HELP text of a metric.
 #[derive(Clone, Copy, Debug)]
-pub struct Description {
+pub struct MetricDescription {
     pub name: &'static str,
     /// The Prometheus metric type: `counter`, `gauge` or `histogram`.
     pub kind: &'static str,
@@ -18,7 +18,7 @@ pub struct Description {
     buckets: &'static [f64],
 }
 
-impl Description {
+impl MetricDescription {
     pub fn help(&self) -> &'static str {
         // The help text comes from a doc comment, which starts with a space.
         self.help.trim_start()
@@ -35,24 +35,24 @@ impl Description {
 
 /// How a metric is split into series: not at all, by fixed label values, or by dynamic label
 /// values.
-pub trait Shape: Sized + Send + Sync + 'static {
+pub trait MetricShape: Sized + Send + Sync + 'static {
     const KIND: &'static str;
     /// The names of labels whose values are known at compile time.
     const LABELS: &'static [&'static str] = &[];
     /// Whether the metric is exported as zero before its first update. Gauges are not, because zero
     /// would look like a real measurement.
-    const BEGINS: bool;
+    const STARTS_AT_ZERO: bool;
 
-    fn make(about: &Description) -> Result<Self>;
+    fn make(about: &MetricDescription) -> Result<Self>;
 }
 
 /// A metric that is registered on first use. Dereferences to its series.
 pub struct Metric<M> {
-    about: Description,
-    made: OnceLock<M>,
+    description: MetricDescription,
+    series: OnceLock<M>,
 }
 
-impl<M: Shape> Metric<M> {
+impl<M: MetricShape> Metric<M> {
     /// Called by [`metrics!`](crate::metrics!), with one list of buckets or none.
     pub const fn new(
         name: &'static str,
@@ -62,58 +62,59 @@ impl<M: Shape> Metric<M> {
     ) -> Self {
         let labels = if labels.is_empty() { M::LABELS } else { labels };
         let buckets = if buckets.is_empty() { prometheus::DEFAULT_BUCKETS } else { buckets[0] };
-        let about = Description { name, kind: M::KIND, labels, help, buckets };
-        Self { about, made: OnceLock::new() }
+        let about = MetricDescription { name, kind: M::KIND, labels, help, buckets };
+        Self { description: about, series: OnceLock::new() }
     }
 
-    fn made(&self) -> &M {
-        self.made
-            .get_or_init(|| M::make(&self.about).expect("metric names must be valid and unique"))
+    fn series(&self) -> &M {
+        self.series.get_or_init(|| {
+            M::make(&self.description).expect("metric names must be valid and unique")
+        })
     }
 }
 
-impl<M: Shape> Deref for Metric<M> {
+impl<M: MetricShape> Deref for Metric<M> {
     type Target = M;
 
     fn deref(&self) -> &M {
-        self.made()
+        self.series()
     }
 }
 
 impl<M> fmt::Debug for Metric<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Metric").field(&self.about.name).finish()
+        f.debug_tuple("Metric").field(&self.description.name).finish()
     }
 }
 
 /// A type-erased metric, as listed in a crate's `METRICS`.
-pub trait Described: Sync {
-    fn description(&self) -> &Description;
+pub trait AnyMetric: Sync {
+    fn description(&self) -> &MetricDescription;
 
     /// Registers the metric now if it should be exported as zero before its first update.
-    fn begin(&self);
+    fn initialize(&self);
 }
 
-impl<M: Shape> Described for Metric<M> {
-    fn description(&self) -> &Description {
-        &self.about
+impl<M: MetricShape> AnyMetric for Metric<M> {
+    fn description(&self) -> &MetricDescription {
+        &self.description
     }
 
-    fn begin(&self) {
-        if M::BEGINS {
-            self.made();
+    fn initialize(&self) {
+        if M::STARTS_AT_ZERO {
+            self.series();
         }
     }
 }
 
-impl fmt::Debug for dyn Described {
+impl fmt::Debug for dyn AnyMetric {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.description().fmt(f)
     }
 }
 
 /// Registers a metric family with the default Prometheus registry.
-pub(crate) fn shown<C: Collector + Clone + 'static>(family: C) -> Result<C> {
+pub(crate) fn register_family<C: Collector + Clone + 'static>(family: C) -> Result<C> {
     prometheus::register(Box::new(family.clone()))?;
     Ok(family)
 }

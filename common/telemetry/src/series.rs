@@ -8,7 +8,7 @@ use metrics::{CounterFn, GaugeFn, HistogramFn};
 use prometheus::core::{Collector, MetricVec, MetricVecBuilder};
 use prometheus::{CounterVec, GaugeVec, HistogramVec, IntCounterVec, Result};
 
-use crate::metric::{Description, Shape, shown};
+use crate::metric::{MetricDescription, MetricShape, register_family};
 
 /// A type of time series, such as a counter, and its corresponding Prometheus metric family.
 pub trait Series: Sized + Send + Sync + 'static {
@@ -19,12 +19,12 @@ pub trait Series: Sized + Send + Sync + 'static {
     /// Whether the series is exported as zero before its first update.
     const BEGINS: bool;
 
-    fn family(about: &Description) -> Result<Self::Family>;
+    fn family(about: &MetricDescription) -> Result<Self::Family>;
 
     fn new(one: <Self::Family as Family>::One) -> Self;
 
-    fn of(family: &Self::Family, words: &[&str]) -> Result<Self> {
-        family.one(words).map(Self::new)
+    fn of(family: &Self::Family, label_values: &[&str]) -> Result<Self> {
+        family.one(label_values).map(Self::new)
     }
 }
 
@@ -32,20 +32,20 @@ pub trait Series: Sized + Send + Sync + 'static {
 pub trait Family: Send + Sync {
     type One;
 
-    fn one(&self, words: &[&str]) -> Result<Self::One>;
-    fn forget(&self, words: &[&str]);
+    fn one(&self, label_values: &[&str]) -> Result<Self::One>;
+    fn forget(&self, label_values: &[&str]);
 }
 
 impl<B: MetricVecBuilder> Family for MetricVec<B> {
     type One = B::M;
 
-    fn one(&self, words: &[&str]) -> Result<B::M> {
-        self.get_metric_with_label_values(words)
+    fn one(&self, label_values: &[&str]) -> Result<B::M> {
+        self.get_metric_with_label_values(label_values)
     }
 
-    fn forget(&self, words: &[&str]) {
+    fn forget(&self, label_values: &[&str]) {
         // Removal only fails if the series does not exist.
-        let _ = self.remove_label_values(words);
+        let _ = self.remove_label_values(label_values);
     }
 }
 
@@ -69,7 +69,7 @@ pub struct Seconds(prometheus::Counter);
 
 impl Seconds {
     /// Raises the counter to a total that is tracked elsewhere. Must not be called concurrently.
-    pub fn reach(&self, total: f64) {
+    pub fn advance_to(&self, total: f64) {
         self.0.inc_by((total - self.0.get()).max(0.0));
     }
 }
@@ -79,7 +79,7 @@ impl Seconds {
 pub struct Gauge(metrics::Gauge);
 
 impl Gauge {
-    pub fn set(&self, value: impl Value) {
+    pub fn set(&self, value: impl GaugeValue) {
         self.0.set(value.into_f64());
     }
 }
@@ -135,8 +135,8 @@ macro_rules! series {
             const KIND: &'static str = $kind;
             const BEGINS: bool = $begins;
 
-            fn family(about: &Description) -> Result<$family> {
-                shown($family::new(about.$options(), about.labels)?)
+            fn family(about: &MetricDescription) -> Result<$family> {
+                register_family($family::new(about.$options(), about.labels)?)
             }
 
             fn new(one: <$family as Family>::One) -> Self {
@@ -154,47 +154,47 @@ series! {
 }
 
 /// A metric without labels has one series.
-impl<S: Series> Shape for S {
+impl<S: Series> MetricShape for S {
     const KIND: &'static str = <S as Series>::KIND;
-    const BEGINS: bool = <S as Series>::BEGINS;
+    const STARTS_AT_ZERO: bool = <S as Series>::BEGINS;
 
-    fn make(about: &Description) -> Result<Self> {
+    fn make(about: &MetricDescription) -> Result<Self> {
         S::of(&S::family(about)?, &[])
     }
 }
 
 /// A value that can be stored in a gauge.
-pub trait Value {
+pub trait GaugeValue {
     fn into_f64(self) -> f64;
 }
 
-impl Value for f64 {
+impl GaugeValue for f64 {
     fn into_f64(self) -> f64 {
         self
     }
 }
 
-impl Value for bool {
+impl GaugeValue for bool {
     fn into_f64(self) -> f64 {
         f64::from(u8::from(self))
     }
 }
 
-impl Value for u32 {
+impl GaugeValue for u32 {
     fn into_f64(self) -> f64 {
         self.into()
     }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "the format has floats only")]
-impl Value for u64 {
+impl GaugeValue for u64 {
     fn into_f64(self) -> f64 {
         self as f64
     }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "the format has floats only")]
-impl Value for usize {
+impl GaugeValue for usize {
     fn into_f64(self) -> f64 {
         self as f64
     }

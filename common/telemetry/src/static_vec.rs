@@ -7,36 +7,37 @@ use std::ops::Index;
 use prometheus::Result;
 
 use crate::label::Labels;
-use crate::metric::{Description, Shape};
+use crate::metric::{MetricDescription, MetricShape};
 use crate::series::Series;
 
 /// A metric with one series per combination of label values: `CALLS[(operation, outcome)].inc()`.
-pub struct Each<L, S> {
+pub struct StaticVec<L, S> {
     series: Box<[S]>,
     labels: PhantomData<fn(L)>,
 }
 
-impl<L: Labels, S: Series> Shape for Each<L, S> {
+impl<L: Labels, S: Series> MetricShape for StaticVec<L, S> {
     const KIND: &'static str = <S as Series>::KIND;
     const LABELS: &'static [&'static str] = L::NAMES;
-    const BEGINS: bool = <S as Series>::BEGINS;
+    const STARTS_AT_ZERO: bool = <S as Series>::BEGINS;
 
-    fn make(about: &Description) -> Result<Self> {
+    fn make(about: &MetricDescription) -> Result<Self> {
         let family = S::family(about)?;
-        let series = L::all().map(|words| S::of(&family, &words)).collect::<Result<_>>()?;
+        let series =
+            L::all().map(|label_values| S::of(&family, &label_values)).collect::<Result<_>>()?;
         Ok(Self { series, labels: PhantomData })
     }
 }
 
-impl<L: Labels, S> Index<L> for Each<L, S> {
+impl<L: Labels, S> Index<L> for StaticVec<L, S> {
     type Output = S;
 
     fn index(&self, labels: L) -> &S {
-        &self.series[labels.place()]
+        &self.series[labels.series_index()]
     }
 }
 
-impl<L, S> fmt::Debug for Each<L, S> {
+impl<L, S> fmt::Debug for StaticVec<L, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Each").field("series", &self.series.len()).finish_non_exhaustive()
     }

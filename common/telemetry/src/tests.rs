@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{Counter, Each, Gauge, Histogram, Open, Seconds, buckets, text};
+use crate::{Counter, DynamicVec, Gauge, Histogram, Seconds, StaticVec, buckets, text};
 
 crate::label! { Side in "side" { Left = "left", Right = "right" } }
 crate::label! { Size in "size" { Small = "small", Large = "large" } }
@@ -10,17 +10,17 @@ crate::label! { Size in "size" { Small = "small", Large = "large" } }
 crate::metrics! {
     /// Doors
     /// of `each` kind.
-    DOORS: Each<(Side, Size), Counter> = "test_doors_total";
+    DOORS: StaticVec<(Side, Size), Counter> = "test_doors_total";
     /// A test gauge without labels.
     OPEN: Gauge = "test_open_doors";
     /// A test gauge with fixed label values.
-    IS_OPEN: Each<Side, Gauge> = "test_open_side";
+    IS_OPEN: StaticVec<Side, Gauge> = "test_open_side";
     /// A test gauge with dynamic label values.
-    GUESTS: Open<Gauge> = "test_guests" by ["name"];
+    GUESTS: DynamicVec<Gauge> = "test_guests" by ["name"];
     /// A test counter of seconds.
     REST: Seconds = "test_rest_seconds_total";
     /// A test histogram with fixed label values.
-    MOVES: Each<Size, Histogram> = "test_move_seconds" in buckets::CALLS;
+    MOVES: StaticVec<Size, Histogram> = "test_move_seconds" in buckets::CALLS;
 }
 
 /// Returns the exported lines of one metric. All tests in this process share one registry.
@@ -30,10 +30,10 @@ fn lines(name: &str) -> Vec<String> {
 }
 
 #[test]
-fn what_was_described_is_shown_as_it_stands_there() {
+fn metrics_are_exported_as_declared() {
     assert_eq!(lines("test_"), Vec::<String>::new());
     for metric in METRICS {
-        metric.begin();
+        metric.initialize();
     }
     let names: Vec<_> = METRICS.iter().map(|metric| metric.description().name).collect();
     assert_eq!(names.len(), 6);
@@ -63,12 +63,12 @@ fn what_was_described_is_shown_as_it_stands_there() {
 
     GUESTS.of(&["ann"]).set(1_u32);
     GUESTS.of(&["bob"]).set(0.5);
-    GUESTS.forget(&["ann"]);
-    GUESTS.forget(&["nobody"]);
+    GUESTS.remove(&["ann"]);
+    GUESTS.remove(&["nobody"]);
     assert_eq!(lines("test_guests")[1..], ["test_guests{name=\"bob\"} 0.5"]);
 
     for total in [1.5, 1.25, 2.0] {
-        REST.reach(total);
+        REST.advance_to(total);
     }
     assert_eq!(lines("test_rest")[1..], ["test_rest_seconds_total 2"]);
 

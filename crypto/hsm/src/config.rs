@@ -7,7 +7,7 @@ use std::time::Duration;
 use secrecy::SecretString;
 
 use crate::pin::PinSource;
-use crate::weakness::Accept;
+use crate::weakness::TokenWeakness;
 
 /// Selects and configures this node's HSM token.
 #[derive(Clone, Debug)]
@@ -29,15 +29,15 @@ pub struct Pkcs11Config {
     pub pin: PinSource,
     /// The directory that records rejected PINs across restarts. It is created if missing. All
     /// processes that log in for one node must use the same directory.
-    pub tries: PathBuf,
-    pub refused_pin: RefusedPin,
+    pub pin_history_dir: PathBuf,
+    pub refused_pin: RejectedPinPolicy,
     /// The token weaknesses that the operator has explicitly accepted.
-    pub accept: BTreeSet<Accept>,
+    pub accept: BTreeSet<TokenWeakness>,
 }
 
 /// Whether to try a PIN that the token has rejected before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RefusedPin {
+pub enum RejectedPinPolicy {
     Withhold,
     /// Try the PIN once more at an operator's request, even if it is the last attempt before the
     /// token locks.
@@ -46,7 +46,7 @@ pub enum RefusedPin {
 
 /// Limits for the worker pool that runs HSM calls.
 #[derive(Clone, Copy, Debug)]
-pub struct Options {
+pub struct PoolOptions {
     /// The number of worker threads, each with its own session.
     pub workers: usize,
     /// The maximum number of queued calls. Further calls fail with `HsmError::Busy`.
@@ -55,7 +55,7 @@ pub struct Options {
     pub deadline: Duration,
 }
 
-impl Default for Options {
+impl Default for PoolOptions {
     fn default() -> Self {
         Self { workers: 4, queue: 1024, deadline: Duration::from_secs(5) }
     }

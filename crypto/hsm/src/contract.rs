@@ -8,20 +8,20 @@
 //! - The enrolment key can only unwrap, and the identity key can only sign.
 //! - No method returns a private key.
 
-use crypto::wrapped::Suite;
-use crypto::{Sealed, SecretBytes};
+use crypto::wrapped::WrapSuite;
+use crypto::{GcmCiphertext, SecretBytes};
 
 use crate::fault::Fault;
-use crate::info::Info;
-use crate::keys::{KekId, MadeEpoch, NodeKeys};
+use crate::info::SlotInfo;
+use crate::keys::{GeneratedKek, KekId, NodeKeys};
 
 /// An HSM token that is open and logged in.
 pub(crate) trait Hsm: Send + Sync {
-    fn info(&self) -> Info;
+    fn info(&self) -> SlotInfo;
 
     /// Returns whether the host or the token generates AES-GCM IVs.
-    fn suite(&self) -> Suite {
-        Suite::GivenIv
+    fn suite(&self) -> WrapSuite {
+        WrapSuite::HostIv
     }
 
     /// Opens a session, which must stay on the thread that opened it.
@@ -57,9 +57,9 @@ pub(crate) trait Session {
     /// an ASN.1 DER signature.
     fn sign(&mut self, name: &str, message: &[u8]) -> Result<Vec<u8>, Fault>;
 
-    fn make_epoch(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<MadeEpoch, Fault>;
+    fn generate_kek(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<GeneratedKek, Fault>;
 
-    fn accept_share(
+    fn import_kek(
         &mut self,
         name: &str,
         kek: KekId,
@@ -67,15 +67,20 @@ pub(crate) trait Session {
         canary: &[u8],
     ) -> Result<(), Fault>;
 
-    fn holds(&mut self, kek: KekId) -> Result<bool, Fault>;
+    fn has_kek(&mut self, kek: KekId) -> Result<bool, Fault>;
 
-    fn forget(&mut self, kek: KekId) -> Result<(), Fault>;
+    fn destroy_kek(&mut self, kek: KekId) -> Result<(), Fault>;
 
     /// Encrypts `key` under the KEK with AES-256-GCM and a fresh IV.
-    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<Sealed, Fault>;
+    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<GcmCiphertext, Fault>;
 
     /// Decrypts a wrapped key with AES-256-GCM. Accepts 12-byte and 16-byte IVs.
-    fn unwrap(&mut self, kek: KekId, sealed: &Sealed, aad: &[u8]) -> Result<SecretBytes, Fault>;
+    fn unwrap(
+        &mut self,
+        kek: KekId,
+        sealed: &GcmCiphertext,
+        aad: &[u8],
+    ) -> Result<SecretBytes, Fault>;
 
     /// Reloads an in-memory KEK from the device, so that the next health check tests the device and
     /// not the cached copy. Does nothing if the device performs the encryption.

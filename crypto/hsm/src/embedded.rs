@@ -13,4 +13,4 @@ mod state;
 mod token;
 
 pub use self::file::{change_pin, check_pin};
-pub(crate) use self::token::Token;
+pub(crate) use self::token::EmbeddedToken;

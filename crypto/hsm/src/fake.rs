@@ -5,17 +5,17 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 
-use crypto::{Sealed, SecretBytes};
+use crypto::{GcmCiphertext, SecretBytes};
 
 use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::error::HsmError;
 use crate::fault::Fault;
-use crate::info::Info;
-use crate::keys::{KekId, MadeEpoch, NodeKeys};
+use crate::info::SlotInfo;
+use crate::keys::{GeneratedKek, KekId, NodeKeys};
 use crate::lock::lock;
 
 #[derive(Default)]
-pub(crate) struct Fake {
+pub(crate) struct FakeToken {
     faults: Arc<Mutex<VecDeque<Fault>>>,
     /// How many sessions may be open at a time; no limit if it is not set.
     session_limit: Mutex<Option<usize>>,
@@ -25,18 +25,18 @@ pub(crate) struct Fake {
     sessions: AtomicUsize,
     generation: AtomicU64,
     closed: AtomicBool,
-    hang: Arc<Hang>,
+    hang: Arc<HangControl>,
 }
 
 #[derive(Default)]
-struct Hang {
+struct HangControl {
     wanted: AtomicBool,
     calls: AtomicUsize,
     released: Mutex<bool>,
     changed: Condvar,
 }
 
-impl Fake {
+impl FakeToken {
     pub(crate) fn fail_with(&self, faults: &[Fault]) {
         lock(&self.faults).extend(faults.iter().cloned());
     }
@@ -87,9 +87,9 @@ impl Fake {
     }
 }
 
-impl Hsm for Fake {
-    fn info(&self) -> Info {
-        Info {
+impl Hsm for FakeToken {
+    fn info(&self) -> SlotInfo {
+        SlotInfo {
             kind: "fake",
             label: String::new(),
             serial: String::new(),
@@ -102,7 +102,7 @@ impl Hsm for Fake {
     fn session(&self) -> Result<Box<dyn Session>, Fault> {
         let limit = *lock(&self.session_limit);
         if limit.is_some_and(|limit| self.open_sessions() >= limit) {
-            return Err(Fault::Full("SESSION_COUNT".to_owned()));
+            return Err(Fault::SessionLimit("SESSION_COUNT".to_owned()));
         }
         self.sessions.fetch_add(1, Ordering::SeqCst);
         self.open_sessions.fetch_add(1, Ordering::SeqCst);
@@ -132,7 +132,7 @@ impl Hsm for Fake {
 
 struct FakeSession {
     faults: Arc<Mutex<VecDeque<Fault>>>,
-    hang: Arc<Hang>,
+    hang: Arc<HangControl>,
     open_sessions: Arc<AtomicUsize>,
 }
 
@@ -142,7 +142,7 @@ impl Drop for FakeSession {
     }
 }
 
-const NO_KEYS: Fault = Fault::Final(HsmError::NoIdentity);
+const NO_KEYS: Fault = Fault::Permanent(HsmError::NoIdentity);
 
 impl Session for FakeSession {
     fn random(&mut self, length: usize) -> Result<SecretBytes, Fault> {
@@ -171,27 +171,27 @@ impl Session for FakeSession {
         Err(NO_KEYS)
     }
 
-    fn make_epoch(&mut self, _: KekId, _: &[Vec<u8>]) -> Result<MadeEpoch, Fault> {
+    fn generate_kek(&mut self, _: KekId, _: &[Vec<u8>]) -> Result<GeneratedKek, Fault> {
         Err(NO_KEYS)
     }
 
-    fn accept_share(&mut self, _: &str, _: KekId, _: &[u8], _: &[u8]) -> Result<(), Fault> {
+    fn import_kek(&mut self, _: &str, _: KekId, _: &[u8], _: &[u8]) -> Result<(), Fault> {
         Err(NO_KEYS)
     }
 
-    fn holds(&mut self, _: KekId) -> Result<bool, Fault> {
+    fn has_kek(&mut self, _: KekId) -> Result<bool, Fault> {
         Err(NO_KEYS)
     }
 
-    fn forget(&mut self, _: KekId) -> Result<(), Fault> {
+    fn destroy_kek(&mut self, _: KekId) -> Result<(), Fault> {
         Err(NO_KEYS)
     }
 
-    fn wrap(&mut self, _: KekId, _: &SecretBytes, _: &[u8]) -> Result<Sealed, Fault> {
+    fn wrap(&mut self, _: KekId, _: &SecretBytes, _: &[u8]) -> Result<GcmCiphertext, Fault> {
         Err(NO_KEYS)
     }
 
-    fn unwrap(&mut self, _: KekId, _: &Sealed, _: &[u8]) -> Result<SecretBytes, Fault> {
+    fn unwrap(&mut self, _: KekId, _: &GcmCiphertext, _: &[u8]) -> Result<SecretBytes, Fault> {
         Err(NO_KEYS)
     }
 

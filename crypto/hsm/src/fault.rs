@@ -11,20 +11,20 @@ pub(crate) enum Fault {
     /// The session is no longer usable.
     Session(String),
     /// The device refuses another session, or has no memory for one.
-    Full(String),
+    SessionLimit(String),
     /// The session is not logged in.
     Login(String),
     /// The device or its module does not work.
     Device(String),
     /// Decryption failed, because of either a corrupt ciphertext or a failing device.
-    Suspect(String),
+    DecryptFailed(String),
     /// A failure that neither a retry nor recovery can fix.
-    Final(HsmError),
+    Permanent(HsmError),
 }
 
 impl From<HsmError> for Fault {
     fn from(error: HsmError) -> Self {
-        Self::Final(error)
+        Self::Permanent(error)
     }
 }
 
@@ -37,12 +37,12 @@ impl Fault {
 
     pub(crate) fn into_error(self) -> HsmError {
         match self {
-            Self::Missing(error) | Self::Final(error) => error,
+            Self::Missing(error) | Self::Permanent(error) => error,
             Self::Session(what)
-            | Self::Full(what)
+            | Self::SessionLimit(what)
             | Self::Login(what)
             | Self::Device(what)
-            | Self::Suspect(what) => HsmError::Device(what),
+            | Self::DecryptFailed(what) => HsmError::Device(what),
         }
     }
 }

@@ -2,13 +2,13 @@
 
 /// Whether the HSM slot is currently usable.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Health {
+pub enum SlotHealth {
     Healthy,
     /// The slot is unusable. The string explains why to an operator.
     Unhealthy(String),
 }
 
-impl Health {
+impl SlotHealth {
     pub fn is_healthy(&self) -> bool {
         matches!(self, Self::Healthy)
     }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use crate::weakness::Accept;
+use crate::weakness::TokenWeakness;
 
 /// Details of the HSM token, shown by `status` and in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Info {
+pub struct SlotInfo {
     /// The token type: `embedded` or `pkcs11`.
     pub kind: &'static str,
     pub label: String,
@@ -15,5 +15,5 @@ pub struct Info {
     /// A human-readable summary of the device's capabilities and how they are used.
     pub profile: String,
     /// The token's detected weaknesses, all of which the operator has accepted.
-    pub accepted: BTreeSet<Accept>,
+    pub accepted: BTreeSet<TokenWeakness>,
 }

@@ -30,7 +30,7 @@ pub struct NodeKeys {
 
 /// A new KEK that no HSM has imported yet. It exists only as copies wrapped to the recipients.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MadeEpoch {
+pub struct GeneratedKek {
     /// The KEK wrapped to each recipient, in the order in which the recipients were given.
     pub shares: Vec<Vec<u8>>,
     /// A known plaintext encrypted under the KEK, used to verify that an HSM holds the right key.

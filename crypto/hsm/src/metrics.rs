@@ -1,6 +1,6 @@
 //! Metrics for the HSM slot.
 
-use telemetry::{Counter, Each, Gauge, Histogram, buckets};
+use telemetry::{Counter, Gauge, Histogram, StaticVec, buckets};
 
 telemetry::label! {
     /// The type of an HSM call.
@@ -46,9 +46,9 @@ telemetry::metrics! {
     REPLACE: Gauge = "strongroom_hsm_replace_token";
     /// HSM calls by outcome: `ok`, `integrity`, `no_such_kek`, `bad_share`, `bad_recipient`,
     /// `no_identity`, `refused`, `busy`, `deadline`, `device`, `closed`.
-    OPERATIONS: Each<(Operation, Outcome), Counter> = "strongroom_hsm_operations_total";
+    OPERATIONS: StaticVec<(Operation, Outcome), Counter> = "strongroom_hsm_operations_total";
     /// The duration of calls to the slot, including the wait in the queue.
-    OPERATION_SECONDS: Each<Operation, Histogram> = "strongroom_hsm_operation_seconds" in buckets::CALLS;
+    OPERATION_SECONDS: StaticVec<Operation, Histogram> = "strongroom_hsm_operation_seconds" in buckets::CALLS;
     /// The number of HSM worker threads, each with its own session.
     WORKERS: Gauge = "strongroom_hsm_workers";
     /// Sessions that the token refused to open. Each refusal removes one worker, down to a minimum

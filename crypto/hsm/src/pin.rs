@@ -9,13 +9,13 @@ mod provider;
 
 use std::path::{Path, PathBuf};
 
-use files::Refused;
+use files::FileErrorKind;
 use secrecy::SecretString;
 
 use crate::error::OpenError;
 
-pub(crate) use attempt::{Attempt, Target, Verdict};
-pub(crate) use provider::Pins;
+pub(crate) use attempt::{LoginAttempt, LoginOutcome, LoginTarget};
+pub(crate) use provider::PinProvider;
 
 const LINE_BREAKS: [char; 2] = ['\r', '\n'];
 
@@ -43,25 +43,27 @@ pub struct PinFile {
     pub pin: Result<SecretString, OpenError>,
     /// The PIN as version 0.1 parsed it from the same file, if that differs. An older embedded
     /// token may be encrypted with it.
-    pub older: Option<SecretString>,
+    pub legacy_pin: Option<SecretString>,
 }
 
 impl PinFile {
     pub fn read(path: &Path) -> Result<Self, OpenError> {
-        let unread =
-            |why: Refused| OpenError::PinFile { path: path.to_owned(), reason: why.to_string() };
-        let bytes = files::read(path).map_err(|unusable| unread(unusable.why))?;
-        let older = std::str::from_utf8(&bytes).unwrap_or_default();
-        let older = older.trim_end_matches(LINE_BREAKS).to_owned();
+        let unread = |why: FileErrorKind| OpenError::PinFile {
+            path: path.to_owned(),
+            reason: why.to_string(),
+        };
+        let bytes = files::read(path).map_err(|unusable| unread(unusable.kind))?;
+        let legacy = std::str::from_utf8(&bytes).unwrap_or_default();
+        let legacy = legacy.trim_end_matches(LINE_BREAKS).to_owned();
         let pin = files::text(bytes).and_then(|text| match text.trim_matches(LINE_BREAKS) {
-            "" => Err(Refused::Empty),
+            "" => Err(FileErrorKind::Empty),
             pin => Ok(pin.to_owned()),
         });
-        let is_other = !older.is_empty() && pin.as_ref().ok() != Some(&older);
-        let older = SecretString::from(older);
+        let is_other = !legacy.is_empty() && pin.as_ref().ok() != Some(&legacy);
+        let legacy = SecretString::from(legacy);
         Ok(Self {
             pin: pin.map(SecretString::from).map_err(unread),
-            older: is_other.then_some(older),
+            legacy_pin: is_other.then_some(legacy),
         })
     }
 }
@@ -76,7 +78,7 @@ mod tests {
     fn a_pin_is_read_as_it_was_typed_and_as_version_0_1_read_it() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("pin");
-        for (bytes, pin, older) in [
+        for (bytes, pin, legacy) in [
             ("1234", Some("1234"), None),
             ("1234\r\n\n", Some("1234"), None),
             (" 12 34 \n", Some(" 12 34 "), None),
@@ -90,7 +92,7 @@ mod tests {
             let read = PinFile::read(&file).unwrap();
             let text = |pin: Option<SecretString>| pin.map(|pin| pin.expose_secret().to_owned());
             assert_eq!(text(read.pin.ok()).as_deref(), pin, "{bytes:?}");
-            assert_eq!(text(read.older).as_deref(), older, "{bytes:?}");
+            assert_eq!(text(read.legacy_pin).as_deref(), legacy, "{bytes:?}");
         }
         std::fs::write(&file, b"\xff\xfe1\0").unwrap();
         let refused = read(&file).unwrap_err().to_string();

@@ -30,4 +30,4 @@ mod templates;
 mod token;
 
 pub(crate) use self::probe::probe;
-pub(crate) use self::token::Token;
+pub(crate) use self::token::Pkcs11Token;

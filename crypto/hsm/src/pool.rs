@@ -20,37 +20,41 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use crypto::wrapped::Suite;
+use crypto::wrapped::WrapSuite;
 use tokio::sync::watch;
 
 use self::health_check::HealthCheck;
 use self::queue::Queue;
 use self::supervisor::Supervisor;
 use self::workers::Workers;
-use crate::config::Options;
+use crate::config::PoolOptions;
 use crate::contract::{Hsm, Session};
 use crate::error::HsmError;
 use crate::fault::Fault;
-use crate::health::Health;
-use crate::info::Info;
+use crate::health::SlotHealth;
+use crate::info::SlotInfo;
 use crate::kek::known_keys::KnownKeys;
 use crate::lock::lock;
 use crate::metrics::{HEALTHY, Operation};
 
 /// The pool of HSM worker threads. Dropping it stops them.
-pub(crate) struct Pool {
+pub(crate) struct WorkerPool {
     hsm: Arc<dyn Hsm>,
     deadline: Duration,
     queue: Arc<Queue>,
-    health: watch::Sender<Health>,
+    health: watch::Sender<SlotHealth>,
     supervisor: Mutex<Option<JoinHandle<()>>>,
 }
 
-impl Pool {
-    pub(crate) fn start(hsm: Arc<dyn Hsm>, known_keys: Arc<KnownKeys>, options: Options) -> Self {
+impl WorkerPool {
+    pub(crate) fn start(
+        hsm: Arc<dyn Hsm>,
+        known_keys: Arc<KnownKeys>,
+        options: PoolOptions,
+    ) -> Self {
         let queue = Arc::new(Queue::new(options.queue));
         let workers = Workers::start(&hsm, &queue, options.workers.max(1));
-        let health = watch::Sender::new(Health::Healthy);
+        let health = watch::Sender::new(SlotHealth::Healthy);
         HEALTHY.set(true);
         let supervisor = Supervisor {
             hsm: Arc::clone(&hsm),
@@ -64,11 +68,11 @@ impl Pool {
         Self { hsm, deadline: options.deadline, queue, health, supervisor }
     }
 
-    pub(crate) fn info(&self) -> Info {
+    pub(crate) fn info(&self) -> SlotInfo {
         self.hsm.info()
     }
 
-    pub(crate) fn suite(&self) -> Suite {
+    pub(crate) fn suite(&self) -> WrapSuite {
         self.hsm.suite()
     }
 
@@ -81,7 +85,7 @@ impl Pool {
         self.deadline
     }
 
-    pub(crate) fn health(&self) -> watch::Receiver<Health> {
+    pub(crate) fn health(&self) -> watch::Receiver<SlotHealth> {
         self.health.subscribe()
     }
 
@@ -117,7 +121,7 @@ impl Pool {
     }
 }
 
-impl Drop for Pool {
+impl Drop for WorkerPool {
     fn drop(&mut self) {
         self.stop();
     }

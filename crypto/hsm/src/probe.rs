@@ -13,38 +13,42 @@ use secrecy::SecretString;
 use crate::config::{Pkcs11Config, TokenConfig};
 use crate::contract::Hsm;
 use crate::error::OpenError;
-use crate::info::Info;
-use crate::probe::report::{Finding, Report};
-use crate::weakness::Accept;
+use crate::info::SlotInfo;
+use crate::probe::report::{Finding, ProbeReport};
+use crate::weakness::TokenWeakness;
 use crate::{embedded, pkcs11};
 
 /// Probes the token on behalf of the node `node` with `workers` worker threads. This call blocks.
-pub fn probe(config: TokenConfig, node: &str, workers: usize) -> Result<Report, OpenError> {
+pub fn probe(config: TokenConfig, node: &str, workers: usize) -> Result<ProbeReport, OpenError> {
     match config {
         TokenConfig::Embedded { path, pin } => probe_embedded(path, &pin, node),
         TokenConfig::Pkcs11(config) => probe_pkcs11(config, node, workers),
     }
 }
 
-fn probe_embedded(path: PathBuf, pin: &SecretString, node: &str) -> Result<Report, OpenError> {
+fn probe_embedded(path: PathBuf, pin: &SecretString, node: &str) -> Result<ProbeReport, OpenError> {
     let weak = "the keys are protected by a PIN and a file, not by hardware";
     let mut findings = vec![Finding::weak("protection", weak)];
     if !path.exists() {
         let label = path.display().to_string();
         findings.push(Finding::good("file", "there is none yet: it is made at the first start"));
         let (serial, model) = (String::new(), String::new());
-        return Ok(Report { kind: "embedded", label, serial, model, findings });
+        return Ok(ProbeReport { kind: "embedded", label, serial, model, findings });
     }
-    let token = embedded::Token::open(path, pin)?;
+    let token = embedded::EmbeddedToken::open(path, pin)?;
     findings.extend(token.probe(node));
     Ok(report(token.info(), findings))
 }
 
-fn probe_pkcs11(mut config: Pkcs11Config, node: &str, workers: usize) -> Result<Report, OpenError> {
+fn probe_pkcs11(
+    mut config: Pkcs11Config,
+    node: &str,
+    workers: usize,
+) -> Result<ProbeReport, OpenError> {
     // Accept every weakness so that the token opens and can be fully probed. Those that the
     // operator has not accepted are then reported as failures.
-    let accepted = std::mem::replace(&mut config.accept, Accept::ALL.into());
-    let token = pkcs11::Token::open(config)?;
+    let accepted = std::mem::replace(&mut config.accept, TokenWeakness::ALL.into());
+    let token = pkcs11::Pkcs11Token::open(config)?;
     let mut findings = pkcs11::probe(&token, node, workers);
     for (weakness, what) in token.weaknesses() {
         findings.push(if accepted.contains(&weakness) {
@@ -59,7 +63,7 @@ fn probe_pkcs11(mut config: Pkcs11Config, node: &str, workers: usize) -> Result<
     Ok(report(info, findings))
 }
 
-fn report(info: Info, findings: Vec<Finding>) -> Report {
-    let Info { kind, label, serial, model, .. } = info;
-    Report { kind, label, serial, model, findings }
+fn report(info: SlotInfo, findings: Vec<Finding>) -> ProbeReport {
+    let SlotInfo { kind, label, serial, model, .. } = info;
+    ProbeReport { kind, label, serial, model, findings }
 }

@@ -5,30 +5,30 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crypto::wrapped::Suite;
-use crypto::{Sealed, SecretBytes};
+use crypto::wrapped::WrapSuite;
+use crypto::{GcmCiphertext, SecretBytes};
 use tokio::sync::{oneshot, watch};
 
-use crate::config::{Options, TokenConfig};
+use crate::config::{PoolOptions, TokenConfig};
 use crate::contract::{Hsm, Session};
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
-use crate::health::Health;
-use crate::info::Info;
+use crate::health::SlotHealth;
+use crate::info::SlotInfo;
 use crate::kek::known_keys::KnownKeys;
-use crate::keys::{KekId, MadeEpoch, NodeKeys};
+use crate::keys::{GeneratedKek, KekId, NodeKeys};
 use crate::metrics::{Operation, REPLACE};
-use crate::pool::Pool;
+use crate::pool::WorkerPool;
 use crate::{embedded, pkcs11};
 
 /// The timeout for creating a node's keys. RSA key generation takes seconds on a small device.
-const KEY_GENERATION: Duration = Duration::from_mins(1);
+const KEY_GENERATION_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A handle to this node's HSM slot. It is cheap to clone, and dropping the last clone closes the
 /// slot.
 #[derive(Clone)]
 pub struct Slot {
-    pool: Arc<Pool>,
+    pool: Arc<WorkerPool>,
     known_keys: Arc<KnownKeys>,
     /// An extra note appended to the device profile that `status` shows.
     remark: Option<&'static str>,
@@ -36,9 +36,9 @@ pub struct Slot {
 
 /// A wrapped key to rewrap under another KEK, with its old and new AAD.
 #[derive(Clone, Debug)]
-pub struct Rewrap {
+pub struct RewrapRequest {
     /// The IV and ciphertext of the wrapped key.
-    pub sealed: Sealed,
+    pub sealed: GcmCiphertext,
     pub aad: Vec<u8>,
     pub aad_after: Vec<u8>,
 }
@@ -51,46 +51,48 @@ impl std::fmt::Debug for Slot {
 
 impl Slot {
     /// Opens the token and logs in, once. Blocks until that is done (about 100 ms).
-    pub fn open(config: TokenConfig, options: Options) -> Result<Self, OpenError> {
+    pub fn open(config: TokenConfig, options: PoolOptions) -> Result<Self, OpenError> {
         // Clear the "replace this token" metric. Probing the device sets it again if a weakness is
         // found.
         REPLACE.set(false);
         let hsm: Arc<dyn Hsm> = match config {
-            TokenConfig::Embedded { path, pin } => Arc::new(embedded::Token::open(path, &pin)?),
-            TokenConfig::Pkcs11(config) => Arc::new(pkcs11::Token::open(config)?),
+            TokenConfig::Embedded { path, pin } => {
+                Arc::new(embedded::EmbeddedToken::open(path, &pin)?)
+            }
+            TokenConfig::Pkcs11(config) => Arc::new(pkcs11::Pkcs11Token::open(config)?),
         };
-        Ok(Self::of(hsm, options))
+        Ok(Self::from_token(hsm, options))
     }
 
     /// Starts the worker pool for a token that is already open.
-    pub(crate) fn of(hsm: Arc<dyn Hsm>, options: Options) -> Self {
+    pub(crate) fn from_token(hsm: Arc<dyn Hsm>, options: PoolOptions) -> Self {
         let known_keys = Arc::new(KnownKeys::default());
-        let pool = Arc::new(Pool::start(hsm, Arc::clone(&known_keys), options));
+        let pool = Arc::new(WorkerPool::start(hsm, Arc::clone(&known_keys), options));
         Self { pool, known_keys, remark: None }
     }
 
     /// Adds a remark to the profile that [`Slot::info`] returns.
     #[must_use]
-    pub fn remarked(self, remark: &'static str) -> Self {
+    pub fn with_remark(self, remark: &'static str) -> Self {
         Self { remark: Some(remark), ..self }
     }
 
-    pub fn info(&self) -> Info {
+    pub fn info(&self) -> SlotInfo {
         let info = self.pool.info();
         match self.remark {
-            Some(remark) => Info { profile: format!("{}; {remark}", info.profile), ..info },
+            Some(remark) => SlotInfo { profile: format!("{}; {remark}", info.profile), ..info },
             None => info,
         }
     }
 
     /// Finds or generates this node's two keys, rejecting any whose attributes would allow key
-    /// extraction. Afterwards, [`Slot::sign`] uses this identity key and [`Slot::accept_share`]
+    /// extraction. Afterwards, [`Slot::sign`] uses this identity key and [`Slot::import_kek`]
     /// this enrolment key.
     pub async fn node_keys(&self, name: &str) -> Result<NodeKeys, HsmError> {
         let name = name.to_owned();
         let asked = name.clone();
         let find = move |session: &mut dyn Session| session.node_keys(&asked);
-        let keys = self.pool.call(Operation::NodeKeys, KEY_GENERATION, find).await?;
+        let keys = self.pool.call(Operation::NodeKeys, KEY_GENERATION_TIMEOUT, find).await?;
         self.known_keys.set_node(name);
         Ok(keys)
     }
@@ -113,17 +115,17 @@ impl Slot {
 
     /// Generates a KEK inside the token, wraps it to each recipient's enrolment key, and destroys
     /// it. Only the wrapped copies remain, so the recipients should include this node.
-    pub async fn make_epoch(
+    pub async fn generate_kek(
         &self,
         kek: KekId,
         recipients: Vec<Vec<u8>>,
-    ) -> Result<MadeEpoch, HsmError> {
-        self.call(Operation::MakeEpoch, move |session| session.make_epoch(kek, &recipients)).await
+    ) -> Result<GeneratedKek, HsmError> {
+        self.call(Operation::MakeEpoch, move |session| session.generate_kek(kek, &recipients)).await
     }
 
     /// Unwraps a KEK, verifies it against its canary ciphertext, and stores it in the token.
     /// Idempotent.
-    pub async fn accept_share(
+    pub async fn import_kek(
         &self,
         kek: KekId,
         share: Vec<u8>,
@@ -131,16 +133,16 @@ impl Slot {
     ) -> Result<(), HsmError> {
         let name = self.known_keys.node()?;
         self.call(Operation::AcceptShare, move |session| {
-            session.accept_share(&name, kek, &share, &canary)
+            session.import_kek(&name, kek, &share, &canary)
         })
         .await
     }
 
     /// Returns whether the token holds this KEK.
-    pub async fn holds(&self, kek: KekId) -> Result<bool, HsmError> {
+    pub async fn has_kek(&self, kek: KekId) -> Result<bool, HsmError> {
         let name = self.known_keys.node().ok();
         self.call(Operation::Holds, move |session| {
-            let held = session.holds(kek)?;
+            let held = session.has_kek(kek)?;
             // A removed token lists no objects and reports no error. Trust a negative result only
             // if the identity key is still visible.
             if let Some(name) = name.as_deref().filter(|_| !held)
@@ -154,14 +156,14 @@ impl Slot {
     }
 
     /// Destroys a KEK in this slot. Succeeds if the slot does not hold it.
-    pub async fn forget(&self, kek: KekId) -> Result<(), HsmError> {
+    pub async fn destroy_kek(&self, kek: KekId) -> Result<(), HsmError> {
         self.known_keys.remove_canary(kek);
-        self.call(Operation::Forget, move |session| session.forget(kek)).await
+        self.call(Operation::Forget, move |session| session.destroy_kek(kek)).await
     }
 
     /// Returns whether the host or the device generates IVs when this slot wraps a key. Unwrapping
     /// supports both.
-    pub fn suite(&self) -> Suite {
+    pub fn suite(&self) -> WrapSuite {
         self.pool.suite()
     }
 
@@ -171,7 +173,7 @@ impl Slot {
         kek: KekId,
         key: SecretBytes,
         aad: Vec<u8>,
-    ) -> Result<Sealed, HsmError> {
+    ) -> Result<GcmCiphertext, HsmError> {
         let known_keys = Arc::clone(&self.known_keys);
         self.call(Operation::Wrap, move |session| {
             session.wrap(kek, &key, &aad).map_err(|fault| known_keys.diagnose(session, kek, fault))
@@ -180,12 +182,12 @@ impl Slot {
     }
 
     /// Generates a key from the token's RNG and wraps it like [`Slot::wrap`], in one call.
-    pub async fn make_wrapped(
+    pub async fn generate_wrapped(
         &self,
         kek: KekId,
         length: usize,
         aad: Vec<u8>,
-    ) -> Result<Sealed, HsmError> {
+    ) -> Result<GcmCiphertext, HsmError> {
         let known_keys = Arc::clone(&self.known_keys);
         self.call(Operation::MakeWrapped, move |session| {
             let key = session.random(length)?;
@@ -199,7 +201,7 @@ impl Slot {
     pub async fn unwrap(
         &self,
         kek: KekId,
-        sealed: Sealed,
+        sealed: GcmCiphertext,
         aad: Vec<u8>,
     ) -> Result<SecretBytes, HsmError> {
         let known_keys = Arc::clone(&self.known_keys);
@@ -216,8 +218,8 @@ impl Slot {
         &self,
         from: KekId,
         to: KekId,
-        blobs: Vec<Rewrap>,
-    ) -> Result<Vec<Option<Sealed>>, HsmError> {
+        blobs: Vec<RewrapRequest>,
+    ) -> Result<Vec<Option<GcmCiphertext>>, HsmError> {
         let known_keys = Arc::clone(&self.known_keys);
         self.call(Operation::Rewrap, move |session| {
             blobs.iter().map(|blob| rewrap_one(session, &known_keys, [from, to], blob)).collect()
@@ -236,7 +238,7 @@ impl Slot {
         self.known_keys.set_canary(kek, canary);
     }
 
-    pub fn health(&self) -> watch::Receiver<Health> {
+    pub fn health(&self) -> watch::Receiver<SlotHealth> {
         self.pool.health()
     }
 
@@ -276,12 +278,12 @@ fn rewrap_one(
     session: &mut dyn Session,
     known_keys: &KnownKeys,
     [from, to]: [KekId; 2],
-    Rewrap { sealed, aad, aad_after }: &Rewrap,
-) -> Result<Option<Sealed>, Fault> {
+    RewrapRequest { sealed, aad, aad_after }: &RewrapRequest,
+) -> Result<Option<GcmCiphertext>, Fault> {
     let unwrapped = session.unwrap(from, sealed, aad);
     let key = match unwrapped.map_err(|fault| known_keys.diagnose(session, from, fault)) {
         Ok(key) => key,
-        Err(Fault::Final(HsmError::Integrity)) => return Ok(None),
+        Err(Fault::Permanent(HsmError::Integrity)) => return Ok(None),
         Err(fault) => return Err(fault),
     };
     let wrapped = session.wrap(to, &key, aad_after);

@@ -6,7 +6,7 @@ use secrecy::{ExposeSecret, SecretString};
 use zeroize::Zeroizing;
 
 #[derive(Clone, Copy)]
-pub(crate) struct Cost {
+pub(crate) struct Argon2Cost {
     pub(crate) memory_kib: u32,
     pub(crate) passes: u32,
     pub(crate) lanes: u32,
@@ -15,7 +15,7 @@ pub(crate) struct Cost {
 pub(crate) fn slow_hash<const LENGTH: usize>(
     pin: &SecretString,
     salt: &[u8],
-    Cost { memory_kib, passes, lanes }: Cost,
+    Argon2Cost { memory_kib, passes, lanes }: Argon2Cost,
 ) -> Result<Zeroizing<[u8; LENGTH]>, argon2::Error> {
     let params = Params::new(memory_kib, passes, lanes, Some(LENGTH))?;
     let mut output = Zeroizing::new([0; LENGTH]);

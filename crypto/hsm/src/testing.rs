@@ -10,56 +10,56 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crypto::{Sealed, SecretBytes};
+use crypto::{GcmCiphertext, SecretBytes};
 use secrecy::SecretString;
 
 pub use self::memory::in_memory;
-use crate::config::Options;
+use crate::config::PoolOptions;
 use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::embedded;
 use crate::error::OpenError;
 use crate::fault::Fault;
-use crate::info::Info;
-use crate::keys::{KekId, MadeEpoch, NodeKeys};
+use crate::info::SlotInfo;
+use crate::keys::{GeneratedKek, KekId, NodeKeys};
 use crate::slot::Slot;
 
 /// Opens an embedded token that tests can unplug.
-pub fn open(path: PathBuf, pin: &SecretString, options: Options) -> Result<Slot, OpenError> {
-    let present = Present(out(&path));
-    let token = embedded::Token::open(path, pin)?;
-    Ok(Slot::of(Arc::new(Removable { token, present }), options))
+pub fn open(path: PathBuf, pin: &SecretString, options: PoolOptions) -> Result<Slot, OpenError> {
+    let present = PresenceCheck(unplugged_marker(&path));
+    let token = embedded::EmbeddedToken::open(path, pin)?;
+    Ok(Slot::from_token(Arc::new(RemovableToken { token, present }), options))
 }
 
 /// Simulates unplugging the token at this path.
-pub fn pull(token: &Path) -> io::Result<()> {
-    fs::write(out(token), [])
+pub fn unplug(token: &Path) -> io::Result<()> {
+    fs::write(unplugged_marker(token), [])
 }
 
 /// Simulates plugging the token back in.
-pub fn put_back(token: &Path) -> io::Result<()> {
-    fs::remove_file(out(token))
+pub fn replug(token: &Path) -> io::Result<()> {
+    fs::remove_file(unplugged_marker(token))
 }
 
-fn out(token: &Path) -> PathBuf {
+fn unplugged_marker(token: &Path) -> PathBuf {
     token.with_extension("out")
 }
 
 #[derive(Clone)]
-struct Present(PathBuf);
+struct PresenceCheck(PathBuf);
 
-impl Present {
+impl PresenceCheck {
     fn check(&self) -> Result<(), Fault> {
         if self.0.exists() { Err(Fault::Device("the token is out".to_owned())) } else { Ok(()) }
     }
 }
 
-struct Removable {
-    token: embedded::Token,
-    present: Present,
+struct RemovableToken {
+    token: embedded::EmbeddedToken,
+    present: PresenceCheck,
 }
 
-impl Hsm for Removable {
-    fn info(&self) -> Info {
+impl Hsm for RemovableToken {
+    fn info(&self) -> SlotInfo {
         self.token.info()
     }
 
@@ -91,7 +91,7 @@ impl Hsm for Removable {
 
 struct RemovableSession {
     session: Box<dyn Session>,
-    present: Present,
+    present: PresenceCheck,
 }
 
 impl RemovableSession {
@@ -110,33 +110,38 @@ impl Session for RemovableSession {
         self.session()?.sign(name, message)
     }
 
-    fn make_epoch(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<MadeEpoch, Fault> {
-        self.session()?.make_epoch(kek, recipients)
+    fn generate_kek(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<GeneratedKek, Fault> {
+        self.session()?.generate_kek(kek, recipients)
     }
 
-    fn accept_share(
+    fn import_kek(
         &mut self,
         name: &str,
         kek: KekId,
         share: &[u8],
         canary: &[u8],
     ) -> Result<(), Fault> {
-        self.session()?.accept_share(name, kek, share, canary)
+        self.session()?.import_kek(name, kek, share, canary)
     }
 
-    fn holds(&mut self, kek: KekId) -> Result<bool, Fault> {
-        self.session()?.holds(kek)
+    fn has_kek(&mut self, kek: KekId) -> Result<bool, Fault> {
+        self.session()?.has_kek(kek)
     }
 
-    fn forget(&mut self, kek: KekId) -> Result<(), Fault> {
-        self.session()?.forget(kek)
+    fn destroy_kek(&mut self, kek: KekId) -> Result<(), Fault> {
+        self.session()?.destroy_kek(kek)
     }
 
-    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<Sealed, Fault> {
+    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<GcmCiphertext, Fault> {
         self.session()?.wrap(kek, key, aad)
     }
 
-    fn unwrap(&mut self, kek: KekId, sealed: &Sealed, aad: &[u8]) -> Result<SecretBytes, Fault> {
+    fn unwrap(
+        &mut self,
+        kek: KekId,
+        sealed: &GcmCiphertext,
+        aad: &[u8],
+    ) -> Result<SecretBytes, Fault> {
         self.session()?.unwrap(kek, sealed, aad)
     }
 

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 /// A security weakness of an HSM token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Accept {
+pub enum TokenWeakness {
     /// The token does not enforce key attributes, so anyone with its PIN can extract the KEK.
     UnenforcedTemplates,
     /// The token lacks AES-GCM. It stores the KEK encrypted, and the running node keeps the KEK in
@@ -14,7 +14,7 @@ pub enum Accept {
     KekInMemory,
 }
 
-impl Accept {
+impl TokenWeakness {
     pub const ALL: [Self; 2] = [Self::UnenforcedTemplates, Self::KekInMemory];
 
     pub fn name(self) -> &'static str {
@@ -25,22 +25,22 @@ impl Accept {
     }
 }
 
-impl fmt::Display for Accept {
+impl fmt::Display for TokenWeakness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
     }
 }
 
-/// The error for a weakness name that is not in [`Accept::ALL`].
+/// The error for a weakness name that is not in [`TokenWeakness::ALL`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown weakness {0:?}; it must be one of {names}", names = names())]
 pub struct UnknownWeakness(String);
 
 fn names() -> String {
-    Accept::ALL.map(Accept::name).join(", ")
+    TokenWeakness::ALL.map(TokenWeakness::name).join(", ")
 }
 
-impl FromStr for Accept {
+impl FromStr for TokenWeakness {
     type Err = UnknownWeakness;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {

@@ -4,14 +4,14 @@ use aes_gcm::aead::{AeadCore, AeadInOut, KeyInit, Nonce, Tag};
 
 use crate::{CryptographicFailure, SecretBytes};
 
-pub(crate) const TAG: usize = 16;
+pub(crate) const TAG_LEN: usize = 16;
 
 pub(crate) fn seal<C: AeadInOut + KeyInit>(
     key: &[u8],
     nonce: &[u8],
     aad: &[u8],
     bytes: &mut [u8],
-) -> Result<[u8; TAG], CryptographicFailure> {
+) -> Result<[u8; TAG_LEN], CryptographicFailure> {
     let cipher = C::new_from_slice(key).map_err(|_| CryptographicFailure)?;
     let tag = cipher
         .encrypt_inout_detached(nonce_of::<C>(nonce)?, aad, bytes.into())

@@ -8,28 +8,31 @@ use aes_gcm::{Aes256Gcm, AesGcm};
 
 use crate::{CryptoError, CryptographicFailure, SecretBytes, cipher::detached};
 
-const KEY: usize = 32;
-const IV: usize = 12;
-const TAG: usize = 16;
+const KEY_LEN: usize = 32;
+const IV_LEN: usize = 12;
+const TAG_LEN: usize = 16;
 /// The IV lengths that HSMs use.
-pub(crate) const IVS: [usize; 2] = [IV, 16];
+pub(crate) const HSM_IV_LENGTHS: [usize; 2] = [IV_LEN, 16];
 
 /// AES-256-GCM with a 16-byte IV.
 pub type Aes256Gcm16 = AesGcm<Aes256, U16>;
 
 /// An AES-GCM ciphertext and its IV, as produced by an HSM.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sealed {
+pub struct GcmCiphertext {
     /// The IV, which is 12 or 16 bytes long.
     pub iv: Vec<u8>,
     /// The ciphertext, followed by its 16-byte tag.
     pub ciphertext: Vec<u8>,
 }
 
-impl Sealed {
+impl GcmCiphertext {
     /// Parses `iv | ciphertext | tag 16`, using the known plaintext length to infer the IV length.
-    pub fn of_length(plaintext: usize, bytes: &[u8]) -> Option<Self> {
-        let iv = bytes.len().checked_sub(plaintext + TAG).filter(|iv| IVS.contains(iv))?;
+    pub fn from_bytes(plaintext: usize, bytes: &[u8]) -> Option<Self> {
+        let iv = bytes
+            .len()
+            .checked_sub(plaintext + TAG_LEN)
+            .filter(|iv| HSM_IV_LENGTHS.contains(iv))?;
         let (iv, ciphertext) = bytes.split_at(iv);
         Some(Self { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() })
     }
@@ -46,16 +49,16 @@ pub(crate) fn seal(
     aad: &[u8],
     plaintext: &SecretBytes,
 ) -> Result<Vec<u8>, CryptoError> {
-    if key.len() != KEY {
-        return Err(CryptoError::KeyLength { expected: KEY, got: key.len() });
+    if key.len() != KEY_LEN {
+        return Err(CryptoError::KeyLength { expected: KEY_LEN, got: key.len() });
     }
-    let mut iv = [0; IV];
+    let mut iv = [0; IV_LEN];
     crate::random(&mut iv)?;
-    let mut sealed = Vec::with_capacity(IV + plaintext.len() + TAG);
+    let mut sealed = Vec::with_capacity(IV_LEN + plaintext.len() + TAG_LEN);
     sealed.extend_from_slice(&iv);
     plaintext.expose(|plaintext| sealed.extend_from_slice(plaintext));
     let tag = key
-        .expose(|key| detached::seal::<Aes256Gcm>(key, &iv, aad, &mut sealed[IV..]))
+        .expose(|key| detached::seal::<Aes256Gcm>(key, &iv, aad, &mut sealed[IV_LEN..]))
         .expect("lengths were checked above and are the only reason to fail");
     sealed.extend_from_slice(&tag);
     Ok(sealed)
@@ -65,10 +68,10 @@ pub(crate) fn seal(
 pub(crate) fn open_sealed(
     key: &SecretBytes,
     aad: &[u8],
-    sealed: &Sealed,
+    sealed: &GcmCiphertext,
 ) -> Result<SecretBytes, CryptographicFailure> {
-    let Sealed { iv, ciphertext } = sealed;
-    let open = if iv.len() == IV { open_under::<Aes256Gcm> } else { open_under::<Aes256Gcm16> };
+    let GcmCiphertext { iv, ciphertext } = sealed;
+    let open = if iv.len() == IV_LEN { open_under::<Aes256Gcm> } else { open_under::<Aes256Gcm16> };
     open(key, iv, aad, ciphertext)
 }
 
@@ -78,7 +81,7 @@ pub(crate) fn open(
     aad: &[u8],
     sealed: &[u8],
 ) -> Result<SecretBytes, CryptographicFailure> {
-    let (iv, ciphertext) = sealed.split_at_checked(IV).ok_or(CryptographicFailure)?;
+    let (iv, ciphertext) = sealed.split_at_checked(IV_LEN).ok_or(CryptographicFailure)?;
     open_under::<Aes256Gcm>(key, iv, aad, ciphertext)
 }
 
@@ -89,7 +92,7 @@ fn open_under<C: AeadInOut + KeyInit>(
     aad: &[u8],
     ciphertext: &[u8],
 ) -> Result<SecretBytes, CryptographicFailure> {
-    let length = ciphertext.len().checked_sub(TAG).ok_or(CryptographicFailure)?;
+    let length = ciphertext.len().checked_sub(TAG_LEN).ok_or(CryptographicFailure)?;
     let (ciphertext, tag) = ciphertext.split_at(length);
     key.expose(|key| detached::open::<C>(key, iv, aad, ciphertext, tag))
 }

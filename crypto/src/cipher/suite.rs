@@ -5,10 +5,10 @@ use aes_siv::siv::Aes256Siv;
 use aws_lc_rs::aead::{self, AES_192_GCM, AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use chacha20poly1305::XChaCha20Poly1305;
 
-use crate::cipher::detached::{self, TAG};
+use crate::cipher::detached::{self, TAG_LEN};
 use crate::{CryptographicFailure, SecretBytes, cipher::xaes};
 
-pub(crate) const HEADER: usize = 1 + 1 + 16 + 4;
+pub(crate) const HEADER_LEN: usize = 1 + 1 + 16 + 4;
 
 /// An AEAD cipher suite. The numbers are stored in ciphertexts and must never be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -49,11 +49,11 @@ impl Suite {
 
     /// Returns how many bytes encryption adds to a plaintext.
     pub const fn overhead(self) -> usize {
-        HEADER + self.nonce_len() + TAG
+        HEADER_LEN + self.nonce_len() + TAG_LEN
     }
 
     /// Returns the suite with this number, if there is one.
-    pub const fn of_number(number: u8) -> Option<Self> {
+    pub const fn from_number(number: u8) -> Option<Self> {
         match number {
             1 => Some(Self::XAes256Gcm),
             2 => Some(Self::XChaCha20Poly1305),
@@ -72,7 +72,7 @@ impl Suite {
         nonce: &[u8],
         aad: &[u8],
         bytes: &mut [u8],
-    ) -> Result<[u8; TAG], CryptographicFailure> {
+    ) -> Result<[u8; TAG_LEN], CryptographicFailure> {
         match self {
             Self::XAes256Gcm => xaes::seal(sized(key)?, sized(nonce)?, aad, bytes),
             Self::XChaCha20Poly1305 => detached::seal::<XChaCha20Poly1305>(key, nonce, aad, bytes),
@@ -106,7 +106,7 @@ impl Suite {
             Self::Aes256GcmSiv => open(&AES_256_GCM_SIV, key, nonce, aad, bytes, tag),
             Self::Aes256Siv => SecretBytes::fill(bytes.len(), |plaintext| {
                 plaintext.copy_from_slice(bytes);
-                let tag = sized::<TAG>(tag)?.into();
+                let tag = sized::<TAG_LEN>(tag)?.into();
                 siv(key)?
                     .decrypt_inout_detached(siv_components(aad, nonce), plaintext.into(), tag)
                     .map_err(|_| CryptographicFailure)
@@ -121,7 +121,7 @@ fn seal(
     nonce: &[u8],
     aad: &[u8],
     bytes: &mut [u8],
-) -> Result<[u8; TAG], CryptographicFailure> {
+) -> Result<[u8; TAG_LEN], CryptographicFailure> {
     let key = UnboundKey::new(algorithm, key).map_err(|_| CryptographicFailure)?;
     let tag = LessSafeKey::new(key)
         .seal_in_place_separate_tag(

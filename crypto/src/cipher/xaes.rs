@@ -13,17 +13,17 @@ use zeroize::{Zeroize, Zeroizing};
 
 use crate::CryptographicFailure;
 
-pub(crate) const KEY: usize = 32;
-pub(crate) const NONCE: usize = 24;
-pub(crate) const TAG: usize = 16;
+pub(crate) const KEY_LEN: usize = 32;
+pub(crate) const NONCE_LEN: usize = 24;
+pub(crate) const TAG_LEN: usize = 16;
 
 /// Encrypts in place and returns the tag.
 pub(crate) fn seal(
-    key: &[u8; KEY],
-    nonce: &[u8; NONCE],
+    key: &[u8; KEY_LEN],
+    nonce: &[u8; NONCE_LEN],
     aad: &[u8],
     bytes: &mut [u8],
-) -> Result<[u8; TAG], CryptographicFailure> {
+) -> Result<[u8; TAG_LEN], CryptographicFailure> {
     let (inner, nonce) = derive(key, nonce)?;
     let tag = inner
         .seal_in_place_separate_tag(nonce, Aad::from(aad), bytes)
@@ -33,8 +33,8 @@ pub(crate) fn seal(
 
 /// Decrypts from one buffer into another of the same length.
 pub(crate) fn open(
-    key: &[u8; KEY],
-    nonce: &[u8; NONCE],
+    key: &[u8; KEY_LEN],
+    nonce: &[u8; NONCE_LEN],
     aad: &[u8],
     ciphertext: &[u8],
     tag: &[u8],
@@ -47,15 +47,15 @@ pub(crate) fn open(
 }
 
 fn derive(
-    key: &[u8; KEY],
-    nonce: &[u8; NONCE],
+    key: &[u8; KEY_LEN],
+    nonce: &[u8; NONCE_LEN],
 ) -> Result<(LessSafeKey, Nonce), CryptographicFailure> {
     let cipher = Aes256::new(key.into());
     let mut subkey = [0; 16];
     cipher.encrypt_block((&mut subkey).into());
     double(&mut subkey);
 
-    let mut derived = Zeroizing::new([0; KEY]);
+    let mut derived = Zeroizing::new([0; KEY_LEN]);
     for (index, half) in (1u8..).zip(derived.chunks_exact_mut(16)) {
         half[1] = index;
         half[2] = b'X';
@@ -111,8 +111,8 @@ mod tests {
         let mut source = Shake128::default();
         let mut sum = Shake128::default();
         for _ in 0..10_000 {
-            let key: [u8; KEY] = source.read_array();
-            let nonce: [u8; NONCE] = source.read_array();
+            let key: [u8; KEY_LEN] = source.read_array();
+            let nonce: [u8; NONCE_LEN] = source.read_array();
             let mut draw = || {
                 let [length] = source.read_array();
                 (0..length).map(|_| source.read_byte()).collect::<Vec<u8>>()

@@ -84,7 +84,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Returns a reader over the elements of `bytes`, which must be exactly one SEQUENCE.
-    pub(crate) fn of_sequence(bytes: &'a [u8]) -> Option<Self> {
+    pub(crate) fn from_sequence(bytes: &'a [u8]) -> Option<Self> {
         content(SEQUENCE, bytes).map(Self)
     }
 

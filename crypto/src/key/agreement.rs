@@ -3,7 +3,7 @@
 use aws_lc_rs::agreement::{self, PrivateKey, UnparsedPublicKey};
 use model_types::Algorithm;
 
-use super::{row, secret};
+use super::{lookup, secret};
 use crate::SecretBytes;
 
 const GROUPS: [(Algorithm, &agreement::Algorithm); 4] = [
@@ -13,21 +13,23 @@ const GROUPS: [(Algorithm, &agreement::Algorithm); 4] = [
     (Algorithm::EcdhP521, &agreement::ECDH_P521),
 ];
 
-pub(super) struct Private {
+pub(super) struct AgreementKey {
     key: PrivateKey,
     public: agreement::PublicKey,
 }
 
-impl Private {
+impl AgreementKey {
     pub(super) fn new(algorithm: Algorithm, scalar: &[u8]) -> Option<Self> {
-        Self::of(PrivateKey::from_private_key(row(&GROUPS, &algorithm)?, scalar).ok()?)
+        Self::from_private_key(
+            PrivateKey::from_private_key(lookup(&GROUPS, &algorithm)?, scalar).ok()?,
+        )
     }
 
     pub(super) fn ephemeral_x25519() -> Option<Self> {
-        Self::of(PrivateKey::generate(&agreement::X25519).ok()?)
+        Self::from_private_key(PrivateKey::generate(&agreement::X25519).ok()?)
     }
 
-    fn of(key: PrivateKey) -> Option<Self> {
+    fn from_private_key(key: PrivateKey) -> Option<Self> {
         Some(Self { public: key.compute_public_key().ok()?, key })
     }
 

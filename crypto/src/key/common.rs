@@ -10,6 +10,6 @@ pub(super) fn secret(bytes: &[u8]) -> SecretBytes {
 }
 
 /// Looks up an algorithm or scheme in a table of key-value pairs.
-pub(super) fn row<K: PartialEq, V: Copy>(table: &[(K, V)], key: &K) -> Option<V> {
+pub(super) fn lookup<K: PartialEq, V: Copy>(table: &[(K, V)], key: &K) -> Option<V> {
     table.iter().find(|(candidate, _)| candidate == key).map(|(_, value)| *value)
 }

@@ -12,7 +12,7 @@ use aws_lc_rs::signature::{
 use model_types::{Algorithm, Encoding, Scheme};
 use zeroize::Zeroizing;
 
-use super::{PublicKey, Signed, secret};
+use super::{PublicKey, SigningInput, secret};
 use crate::SecretBytes;
 use crate::encoding::der::{self, Reader};
 
@@ -65,7 +65,7 @@ static CURVES: [Curve; 4] = [
 ];
 
 impl Curve {
-    pub(super) fn of(algorithm: Algorithm) -> Option<&'static Self> {
+    pub(super) fn for_algorithm(algorithm: Algorithm) -> Option<&'static Self> {
         CURVES.iter().find(|curve| curve.algorithms.contains(&algorithm))
     }
 
@@ -75,10 +75,10 @@ impl Curve {
 
     /// Extracts the scalar from a SEC 1 key. AWS-LC validates its range, and the curve and public
     /// point if present.
-    pub(super) fn scalar_of_sec1(&self, sec1: &[u8]) -> Option<SecretBytes> {
+    pub(super) fn scalar_from_sec1(&self, sec1: &[u8]) -> Option<SecretBytes> {
         // Check the structure first, because AWS-LC would also accept PKCS#8 and ignore trailing
         // bytes.
-        let mut reader = Reader::of_sequence(sec1)?;
+        let mut reader = Reader::from_sequence(sec1)?;
         reader.unsigned().and_then(|_version| reader.take(der::OCTET_STRING))?;
         scalar(&EcdsaKeyPair::from_private_key_der(self.signing, sec1).ok()?)
     }
@@ -96,7 +96,7 @@ impl Curve {
     /// Resizes a digest to fit the curve's own hash, because AWS-LC supports few curve and hash
     /// pairs. ECDSA uses the leftmost bits of a digest as an integer (FIPS 186-5, 6.4.1), so
     /// truncating a longer digest or left-padding a shorter one with zeros preserves its value.
-    fn digest(&self, scheme: Scheme, signed: Signed<'_>) -> Option<Digest> {
+    fn digest(&self, scheme: Scheme, signed: SigningInput<'_>) -> Option<Digest> {
         let digest = signed.digest(scheme)?;
         let length = self.hash.output_len();
         let kept = digest.as_ref().len().min(length);
@@ -118,15 +118,15 @@ pub(super) fn sec1(scalar: &[u8], point: Option<&[u8]>) -> Zeroizing<Vec<u8>> {
     der::sequence(&[&der::unsigned(&[1]), &scalar, &point.unwrap_or_default()]).into()
 }
 
-pub(super) struct Private {
+pub(super) struct EcdsaKey {
     curve: &'static Curve,
     pair: EcdsaKeyPair,
 }
 
-impl Private {
+impl EcdsaKey {
     pub(super) fn new(algorithm: Algorithm, scalar: &[u8]) -> Option<Self> {
         let is_whole = scalar.len() == usize::from(algorithm.material().bytes);
-        let curve = Curve::of(algorithm).filter(|_| is_whole)?;
+        let curve = Curve::for_algorithm(algorithm).filter(|_| is_whole)?;
         let pair = EcdsaKeyPair::from_private_key_der(curve.signing, &sec1(scalar, None)).ok()?;
         Some(Self { curve, pair })
     }
@@ -138,7 +138,7 @@ impl Private {
     pub(super) fn sign(
         &self,
         scheme: Scheme,
-        signed: Signed<'_>,
+        signed: SigningInput<'_>,
         encoding: Encoding,
     ) -> Option<Vec<u8>> {
         let signature = self.pair.sign_digest(&self.curve.digest(scheme, signed)?).ok()?;
@@ -155,11 +155,11 @@ impl Private {
 pub(super) fn verify(
     public: &PublicKey,
     scheme: Scheme,
-    signed: Signed<'_>,
+    signed: SigningInput<'_>,
     encoding: Encoding,
     signature: &[u8],
 ) -> Option<()> {
-    let curve = Curve::of(public.algorithm)?;
+    let curve = Curve::for_algorithm(public.algorithm)?;
     let verification = match encoding {
         Encoding::Raw | Encoding::Jws => curve.raw,
         Encoding::Der => curve.der,

@@ -6,14 +6,14 @@ use model_types::Scheme;
 use sha2::digest::consts::U64;
 use sha2::digest::{FixedOutput, HashMarker, Output, OutputSizeUser, Update};
 
-use super::Signed;
+use super::SigningInput;
 
-pub(super) struct Private {
+pub(super) struct Ed25519Key {
     pure: Ed25519KeyPair,
     prehashed: SigningKey,
 }
 
-impl Private {
+impl Ed25519Key {
     pub(super) fn new(seed: &[u8]) -> Option<Self> {
         let prehashed = SigningKey::from_bytes(seed.try_into().ok()?);
         Some(Self { pure: Ed25519KeyPair::from_seed_unchecked(seed).ok()?, prehashed })
@@ -26,13 +26,16 @@ impl Private {
     pub(super) fn sign(
         &self,
         scheme: Scheme,
-        signed: Signed<'_>,
+        signed: SigningInput<'_>,
         context: &[u8],
     ) -> Option<Vec<u8>> {
         if scheme == Scheme::Ed25519 {
             return Some(self.pure.try_sign(signed.message()?).ok()?.as_ref().to_vec());
         }
-        let signature = self.prehashed.sign_prehashed(Finished::of(signed)?, Some(context)).ok()?;
+        let signature = self
+            .prehashed
+            .sign_prehashed(PrecomputedDigest::from_input(signed)?, Some(context))
+            .ok()?;
         Some(signature.to_bytes().to_vec())
     }
 }
@@ -40,7 +43,7 @@ impl Private {
 pub(super) fn verify(
     public: &[u8],
     scheme: Scheme,
-    signed: Signed<'_>,
+    signed: SigningInput<'_>,
     context: &[u8],
     signature: &[u8],
 ) -> Option<()> {
@@ -49,33 +52,35 @@ pub(super) fn verify(
     }
     let signature = Signature::from_slice(signature).ok()?;
     let public = VerifyingKey::try_from(public).ok()?;
-    public.verify_prehashed_strict(Finished::of(signed)?, Some(context), &signature).ok()
+    public
+        .verify_prehashed_strict(PrecomputedDigest::from_input(signed)?, Some(context), &signature)
+        .ok()
 }
 
 /// Presents a precomputed SHA-512 digest as a hasher. `ed25519-dalek` accepts only a hasher, which
 /// it finalizes without adding data.
 #[derive(Default)]
-struct Finished(Output<sha2::Sha512>);
+struct PrecomputedDigest(Output<sha2::Sha512>);
 
-impl Finished {
-    fn of(signed: Signed<'_>) -> Option<Self> {
+impl PrecomputedDigest {
+    fn from_input(signed: SigningInput<'_>) -> Option<Self> {
         signed.digest(Scheme::Ed25519Ph)?.as_ref().try_into().ok().map(Self)
     }
 }
 
-impl HashMarker for Finished {}
+impl HashMarker for PrecomputedDigest {}
 
-impl OutputSizeUser for Finished {
+impl OutputSizeUser for PrecomputedDigest {
     type OutputSize = U64;
 }
 
-impl Update for Finished {
+impl Update for PrecomputedDigest {
     fn update(&mut self, _: &[u8]) {
         unreachable!("nothing is added to a finished digest");
     }
 }
 
-impl FixedOutput for Finished {
+impl FixedOutput for PrecomputedDigest {
     fn finalize_into(self, digest: &mut Output<Self>) {
         *digest = self.0;
     }

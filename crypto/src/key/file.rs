@@ -31,7 +31,7 @@ pub fn from_age(identity: &str) -> Result<DecodedKey, KeyFileError> {
 /// libsodium store it.
 pub fn from_bare(algorithm: Algorithm, bytes: &[u8]) -> Option<DecodedKey> {
     match bytes.split_at_checked(algorithm.material().bytes.into())? {
-        (scalar, []) if Curve::of(algorithm).is_some() => {
+        (scalar, []) if Curve::for_algorithm(algorithm).is_some() => {
             DecodedKey::from_scalar(algorithm, scalar, None)
         }
         (seed, public) if algorithm == Algorithm::Ed25519 => {

@@ -2,12 +2,12 @@
 
 use model_types::Algorithm;
 
-use super::row;
+use super::lookup;
 use crate::encoding::der;
 
 /// The X.509 and JOSE identifiers of one algorithm.
 #[derive(Clone, Copy)]
-pub(super) struct Names {
+pub(super) struct AlgorithmNames {
     oid: &'static [u8],
     /// The DER-encoded algorithm parameters, or an empty slice if there are none.
     parameters: &'static [u8],
@@ -16,13 +16,16 @@ pub(super) struct Names {
 }
 
 /// OID 1.2.840.113549.1.1.1 (RFC 8017), with NULL parameters.
-const RSA: Names =
-    Names { oid: b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01", parameters: b"\x05\x00", jose: "RSA" };
-const P256: Names = curve(b"\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07", "P-256");
-const P384: Names = curve(b"\x06\x05\x2b\x81\x04\x00\x22", "P-384");
-const P521: Names = curve(b"\x06\x05\x2b\x81\x04\x00\x23", "P-521");
+const RSA: AlgorithmNames = AlgorithmNames {
+    oid: b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01",
+    parameters: b"\x05\x00",
+    jose: "RSA",
+};
+const P256: AlgorithmNames = curve(b"\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07", "P-256");
+const P384: AlgorithmNames = curve(b"\x06\x05\x2b\x81\x04\x00\x22", "P-384");
+const P521: AlgorithmNames = curve(b"\x06\x05\x2b\x81\x04\x00\x23", "P-521");
 
-const NAMES: [(Algorithm, Names); 19] = [
+const NAMES: [(Algorithm, AlgorithmNames); 19] = [
     (Algorithm::Rsa2048, RSA),
     (Algorithm::Rsa3072, RSA),
     (Algorithm::Rsa4096, RSA),
@@ -49,20 +52,20 @@ const NAMES: [(Algorithm, Names); 19] = [
 ];
 
 /// Builds the identifiers of an EC key: OID 1.2.840.10045.2.1 with a named curve (RFC 5480).
-const fn curve(parameters: &'static [u8], jose: &'static str) -> Names {
-    Names { oid: b"\x2a\x86\x48\xce\x3d\x02\x01", parameters, jose }
+const fn curve(parameters: &'static [u8], jose: &'static str) -> AlgorithmNames {
+    AlgorithmNames { oid: b"\x2a\x86\x48\xce\x3d\x02\x01", parameters, jose }
 }
 
-const fn plain(oid: &'static [u8], jose: &'static str) -> Names {
-    Names { oid, parameters: b"", jose }
+const fn plain(oid: &'static [u8], jose: &'static str) -> AlgorithmNames {
+    AlgorithmNames { oid, parameters: b"", jose }
 }
 
-pub(super) fn names(algorithm: Algorithm) -> Option<Names> {
-    row(&NAMES, &algorithm)
+pub(super) fn names(algorithm: Algorithm) -> Option<AlgorithmNames> {
+    lookup(&NAMES, &algorithm)
 }
 
 /// The content of the `AlgorithmIdentifier` of a key.
 pub(crate) fn identifier(algorithm: Algorithm) -> Option<Vec<u8>> {
-    let Names { oid, parameters, .. } = names(algorithm)?;
+    let AlgorithmNames { oid, parameters, .. } = names(algorithm)?;
     Some([&der::element(der::OID, &[oid]), parameters].concat())
 }

@@ -12,7 +12,7 @@ use crate::{CryptographicFailure, SecretBytes};
 
 const HMAC_BYTES: RangeInclusive<usize> = 16..=1024;
 /// The DER tag of the seed-only form of an ML-DSA or ML-KEM private key.
-const SEED: u8 = der::primitive(0);
+const SEED_TAG: u8 = der::primitive(0);
 
 impl Key {
     /// Validates and imports key material given as raw bytes, a seed or PKCS#8 DER. A post-quantum
@@ -41,11 +41,13 @@ impl Key {
         self.stored.expose(|stored| match format {
             KeyFormat::Raw => has_raw_form(self.algorithm).then(|| secret(stored)),
             KeyFormat::Pkcs8 => {
-                let private = match Packing::of(self.algorithm)? {
-                    Packing::Rsa | Packing::Bare => stored.to_vec().into(),
-                    Packing::Curve(_) => ecdsa::sec1(stored, Some(self.public().ok()?.raw())),
-                    Packing::Octets => der::element(OCTET_STRING, &[stored]).into(),
-                    Packing::Lattice => der::element(SEED, &[stored]).into(),
+                let private = match PrivateKeyEncoding::for_algorithm(self.algorithm)? {
+                    PrivateKeyEncoding::Rsa | PrivateKeyEncoding::Bare => stored.to_vec().into(),
+                    PrivateKeyEncoding::Curve(_) => {
+                        ecdsa::sec1(stored, Some(self.public().ok()?.raw()))
+                    }
+                    PrivateKeyEncoding::Octets => der::element(OCTET_STRING, &[stored]).into(),
+                    PrivateKeyEncoding::Lattice => der::element(SEED_TAG, &[stored]).into(),
                 };
                 pkcs8(self.algorithm, &private).map(SecretBytes::from_zeroizing)
             }
@@ -54,12 +56,14 @@ impl Key {
 
     pub(super) fn from_pkcs8(algorithm: Algorithm, pkcs8: &[u8]) -> Option<Self> {
         let Pkcs8 { private, public } = Pkcs8::parse(algorithm, pkcs8)?;
-        let stored = match Packing::of(algorithm)? {
-            Packing::Rsa => rsa::is_sound(algorithm, private).then(|| secret(private))?,
-            Packing::Curve(curve) => curve.scalar_of_sec1(private)?,
-            Packing::Octets => secret(der::content(OCTET_STRING, private)?),
-            Packing::Lattice => secret(lattice_seed(algorithm, private)?),
-            Packing::Bare => secret(private),
+        let stored = match PrivateKeyEncoding::for_algorithm(algorithm)? {
+            PrivateKeyEncoding::Rsa => {
+                rsa::is_valid_key(algorithm, private).then(|| secret(private))?
+            }
+            PrivateKeyEncoding::Curve(curve) => curve.scalar_from_sec1(private)?,
+            PrivateKeyEncoding::Octets => secret(der::content(OCTET_STRING, private)?),
+            PrivateKeyEncoding::Lattice => secret(lattice_seed(algorithm, private)?),
+            PrivateKeyEncoding::Bare => secret(private),
         };
         let key = Self::new(algorithm, stored);
         let ours = key.public().ok()?;
@@ -68,11 +72,14 @@ impl Key {
 }
 
 fn has_raw_form(algorithm: Algorithm) -> bool {
-    !matches!(Packing::of(algorithm), Some(Packing::Rsa | Packing::Curve(_)))
+    !matches!(
+        PrivateKeyEncoding::for_algorithm(algorithm),
+        Some(PrivateKeyEncoding::Rsa | PrivateKeyEncoding::Curve(_))
+    )
 }
 
 /// The encoding of the `privateKey` field in PKCS#8.
-enum Packing {
+enum PrivateKeyEncoding {
     /// `RSAPrivateKey` (RFC 8017).
     Rsa,
     /// `ECPrivateKey` (RFC 5915).
@@ -85,13 +92,13 @@ enum Packing {
     Bare,
 }
 
-impl Packing {
-    fn of(algorithm: Algorithm) -> Option<Self> {
+impl PrivateKeyEncoding {
+    fn for_algorithm(algorithm: Algorithm) -> Option<Self> {
         match algorithm.family() {
             Family::Aead | Family::KeyWrap | Family::Hmac => None,
             Family::Rsa => Some(Self::Rsa),
             Family::Ecdsa | Family::Ecdh | Family::EdDsa => {
-                Some(Curve::of(algorithm).map_or(Self::Octets, Self::Curve))
+                Some(Curve::for_algorithm(algorithm).map_or(Self::Octets, Self::Curve))
             }
             Family::Kem if algorithm == Algorithm::XWing => Some(Self::Bare),
             Family::Kem | Family::MlDsa => Some(Self::Lattice),
@@ -102,8 +109,8 @@ impl Packing {
 /// Extracts the seed of an ML-DSA or ML-KEM key. If an expanded key is also present, it must match
 /// the seed.
 fn lattice_seed(algorithm: Algorithm, private: &[u8]) -> Option<&[u8]> {
-    let Some(mut both) = Reader::of_sequence(private) else {
-        return der::content(SEED, private);
+    let Some(mut both) = Reader::from_sequence(private) else {
+        return der::content(SEED_TAG, private);
     };
     let (seed, theirs) = (both.take(OCTET_STRING)?, both.take(OCTET_STRING)?);
     let ours = if algorithm.family() == Family::MlDsa {

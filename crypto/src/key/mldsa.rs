@@ -14,7 +14,7 @@ use getrandom::SysRng;
 use ml_dsa::{MlDsa44, MlDsa65, MlDsa87, MlDsaParams, Signature, SigningKey, VerifyingKey};
 use model_types::Algorithm;
 
-use super::{PublicKey, Signed, row, secret};
+use super::{PublicKey, SigningInput, lookup, secret};
 use crate::SecretBytes;
 
 /// Signs a message with a context.
@@ -32,8 +32,8 @@ pub(super) struct Parameters {
 }
 
 impl Parameters {
-    pub(super) fn of(algorithm: Algorithm) -> Option<Self> {
-        row(&PARAMETERS, &algorithm)
+    pub(super) fn for_algorithm(algorithm: Algorithm) -> Option<Self> {
+        lookup(&PARAMETERS, &algorithm)
     }
 }
 
@@ -67,7 +67,7 @@ where
     }
 }
 
-pub(super) struct Private {
+pub(super) struct MlDsaKey {
     parameters: Parameters,
     pair: PqdsaKeyPair,
     /// The signer for messages with a context. It is created lazily, because it takes tens of
@@ -75,9 +75,9 @@ pub(super) struct Private {
     with_context: OnceLock<Option<Signer>>,
 }
 
-impl Private {
+impl MlDsaKey {
     pub(super) fn new(algorithm: Algorithm, seed: &[u8]) -> Option<Self> {
-        let parameters = Parameters::of(algorithm)?;
+        let parameters = Parameters::for_algorithm(algorithm)?;
         let pair = PqdsaKeyPair::from_seed(parameters.signing, seed).ok()?;
         Some(Self { parameters, pair, with_context: OnceLock::new() })
     }
@@ -89,7 +89,7 @@ impl Private {
     pub(super) fn sign(
         &self,
         seed: &SecretBytes,
-        signed: Signed<'_>,
+        signed: SigningInput<'_>,
         context: &[u8],
     ) -> Option<Vec<u8>> {
         let message = signed.message()?;
@@ -105,16 +105,16 @@ impl Private {
 
 /// Expands a seed into the FIPS 204 private key encoding.
 pub(super) fn expanded(algorithm: Algorithm, seed: &[u8]) -> Option<SecretBytes> {
-    Some(secret(Private::new(algorithm, seed)?.pair.private_key().as_raw_bytes().ok()?.as_ref()))
+    Some(secret(MlDsaKey::new(algorithm, seed)?.pair.private_key().as_raw_bytes().ok()?.as_ref()))
 }
 
 pub(super) fn verify(
     public: &PublicKey,
-    signed: Signed<'_>,
+    signed: SigningInput<'_>,
     context: &[u8],
     signature: &[u8],
 ) -> Option<()> {
-    let (parameters, message) = (Parameters::of(public.algorithm)?, signed.message()?);
+    let (parameters, message) = (Parameters::for_algorithm(public.algorithm)?, signed.message()?);
     if context.is_empty() {
         UnparsedPublicKey::new(parameters.verification, public.raw())
             .verify(message, signature)

@@ -8,7 +8,7 @@ use ml_kem::{EncodedSizeUser, KemCore, MlKem512, MlKem768, MlKem1024};
 use model_types::Algorithm;
 use zeroize::Zeroize;
 
-use super::{row, secret};
+use super::{lookup, secret};
 use crate::SecretBytes;
 
 /// Expands a seed into its decapsulation and encapsulation keys.
@@ -20,14 +20,14 @@ const PARAMETERS: [(Algorithm, (&kem::Algorithm, Expand)); 3] = [
     (Algorithm::MlKem1024, (&kem::ML_KEM_1024, expand::<MlKem1024>)),
 ];
 
-pub(super) struct Private {
+pub(super) struct MlKemKey {
     key: DecapsulationKey,
     public: Vec<u8>,
 }
 
-impl Private {
+impl MlKemKey {
     pub(super) fn new(algorithm: Algorithm, seed: &[u8]) -> Option<Self> {
-        let (parameters, expand) = row(&PARAMETERS, &algorithm)?;
+        let (parameters, expand) = lookup(&PARAMETERS, &algorithm)?;
         let (private, public) = expand(seed)?;
         let key = private.expose(|private| DecapsulationKey::new(parameters, private)).ok()?;
         Some(Self { key, public })
@@ -43,7 +43,7 @@ impl Private {
 }
 
 pub(super) fn encapsulate(algorithm: Algorithm, public: &[u8]) -> Option<(SecretBytes, Vec<u8>)> {
-    let (parameters, _) = row(&PARAMETERS, &algorithm)?;
+    let (parameters, _) = lookup(&PARAMETERS, &algorithm)?;
     let (ciphertext, shared) =
         EncapsulationKey::new(parameters, public).ok()?.encapsulate().ok()?;
     Some((secret(shared.as_ref()), ciphertext.as_ref().to_vec()))
@@ -51,7 +51,7 @@ pub(super) fn encapsulate(algorithm: Algorithm, public: &[u8]) -> Option<(Secret
 
 /// Expands a seed into the FIPS 203 decapsulation key encoding.
 pub(super) fn expanded(algorithm: Algorithm, seed: &[u8]) -> Option<SecretBytes> {
-    let (_, expand) = row(&PARAMETERS, &algorithm)?;
+    let (_, expand) = lookup(&PARAMETERS, &algorithm)?;
     expand(seed).map(|(private, _)| private)
 }
 

@@ -19,7 +19,7 @@ pub(super) struct Pkcs8<'a> {
 
 impl<'a> Pkcs8<'a> {
     pub(super) fn parse(algorithm: Algorithm, bytes: &'a [u8]) -> Option<Self> {
-        let mut reader = Reader::of_sequence(bytes)?;
+        let mut reader = Reader::from_sequence(bytes)?;
         let version = reader.unsigned()?;
         if reader.take(SEQUENCE)? != identifier(algorithm)? {
             return None;

@@ -24,7 +24,7 @@ impl PublicKey {
 
     /// Parses a DER `SubjectPublicKeyInfo`, which must match the given algorithm and curve.
     pub fn from_spki(algorithm: Algorithm, spki: &[u8]) -> Option<Self> {
-        let mut reader = Reader::of_sequence(spki)?;
+        let mut reader = Reader::from_sequence(spki)?;
         let is_ours = reader.take(der::SEQUENCE)? == identifier(algorithm)?;
         let raw = reader.take(der::BIT_STRING)?.strip_prefix(&[0])?;
         (is_ours && reader.is_empty()).then(|| Self::new(algorithm, raw.to_vec()))
@@ -51,8 +51,8 @@ impl PublicKey {
 
 /// Returns the DER bytes from a text that contains exactly one PEM block, which must be a public
 /// key.
-pub fn spki_of_pem(text: &str) -> Option<Vec<u8>> {
+pub fn spki_from_pem(text: &str) -> Option<Vec<u8>> {
     let mut blocks = pem::blocks(text);
     let block = blocks.next().filter(|block| block.label == LABEL && blocks.next().is_none())?;
-    block.decode().filter(|spki| Reader::of_sequence(spki).is_some())
+    block.decode().filter(|spki| Reader::from_sequence(spki).is_some())
 }

@@ -2,7 +2,7 @@
 
 use model_types::{Algorithm, Encoding, Family, Scheme};
 
-use super::{PublicKey, Signed, ecdsa, ed25519, mldsa, mlkem, rsa, xwing};
+use super::{PublicKey, SigningInput, ecdsa, ed25519, mldsa, mlkem, rsa, xwing};
 use crate::{CryptoError, SecretBytes};
 
 impl PublicKey {
@@ -11,12 +11,12 @@ impl PublicKey {
     pub fn verify(
         &self,
         scheme: Scheme,
-        signed: Signed<'_>,
+        signed: SigningInput<'_>,
         context: &[u8],
         encoding: Encoding,
         signature: &[u8],
     ) -> bool {
-        if !signed.fits(self.algorithm, scheme, context) {
+        if !signed.is_supported(self.algorithm, scheme, context) {
             return false;
         }
         let verified = match self.algorithm.family() {

@@ -12,7 +12,7 @@ use model_types::{Algorithm, Family, Scheme};
 use zeroize::Zeroizing;
 
 use super::pkcs8::{Pkcs8, pkcs8};
-use super::{PublicKey, Signed, row, secret};
+use super::{PublicKey, SigningInput, lookup, secret};
 use crate::encoding::der::Reader;
 use crate::{CryptoError, SecretBytes};
 
@@ -39,14 +39,14 @@ const SIZES: [(Algorithm, KeySize); 3] = [
     (Algorithm::Rsa4096, KeySize::Rsa4096),
 ];
 
-pub(super) struct Private {
+pub(super) struct RsaKey {
     algorithm: Algorithm,
     signing: rsa::KeyPair,
     /// The key parsed again for decryption, because AWS-LC uses a separate type with no conversion.
     decrypting: OnceLock<Option<OaepPrivateDecryptingKey>>,
 }
 
-impl Private {
+impl RsaKey {
     pub(super) fn new(algorithm: Algorithm, pkcs1: &[u8]) -> Option<Self> {
         let signing = rsa::KeyPair::from_der(pkcs1).ok()?;
         Some(Self { algorithm, signing, decrypting: OnceLock::new() })
@@ -56,8 +56,8 @@ impl Private {
         self.signing.public_key().as_ref()
     }
 
-    pub(super) fn sign(&self, scheme: Scheme, signed: Signed<'_>) -> Option<Vec<u8>> {
-        let (padding, _) = row(&SIGNATURES, &scheme)?;
+    pub(super) fn sign(&self, scheme: Scheme, signed: SigningInput<'_>) -> Option<Vec<u8>> {
+        let (padding, _) = lookup(&SIGNATURES, &scheme)?;
         let mut signature = vec![0; self.signing.public_modulus_len()];
         self.signing.sign_digest(padding, &signed.digest(scheme)?, &mut signature).ok()?;
         Some(signature)
@@ -75,23 +75,23 @@ impl Private {
         };
         let key = self.decrypting.get_or_init(parse).as_ref()?;
         let mut block = Zeroizing::new(vec![0; key.min_output_size()]);
-        Some(secret(key.decrypt(row(&OAEP, &scheme)?, ciphertext, &mut block, None).ok()?))
+        Some(secret(key.decrypt(lookup(&OAEP, &scheme)?, ciphertext, &mut block, None).ok()?))
     }
 }
 
 pub(super) fn generate(algorithm: Algorithm) -> Option<SecretBytes> {
-    let pkcs8 = rsa::KeyPair::generate(row(&SIZES, &algorithm)?).ok()?.as_der().ok()?;
+    let pkcs8 = rsa::KeyPair::generate(lookup(&SIZES, &algorithm)?).ok()?.as_der().ok()?;
     Some(secret(Pkcs8::parse(algorithm, pkcs8.as_ref())?.private))
 }
 
 /// Returns whether `pkcs1` is a complete, working two-prime RSA key of exactly the algorithm's
 /// size.
-pub(super) fn is_sound(algorithm: Algorithm, pkcs1: &[u8]) -> bool {
+pub(super) fn is_valid_key(algorithm: Algorithm, pkcs1: &[u8]) -> bool {
     // Test a signature, because AWS-LC checks that the components are consistent but not that the
     // factors are prime.
     let works = || {
-        let (scheme, signed) = (Scheme::RsaPkcs1Sha256, Signed::Message(b""));
-        let key = Private::new(algorithm, pkcs1)?;
+        let (scheme, signed) = (Scheme::RsaPkcs1Sha256, SigningInput::Message(b""));
+        let key = RsaKey::new(algorithm, pkcs1)?;
         verify(key.public(), scheme, signed, &key.sign(scheme, signed)?)
     };
     check_shape(algorithm.material().bytes.into(), pkcs1).and_then(|()| works()).is_some()
@@ -100,7 +100,7 @@ pub(super) fn is_sound(algorithm: Algorithm, pkcs1: &[u8]) -> bool {
 /// Checks the sizes of the key's components before any arithmetic, so that oversized numbers cannot
 /// waste CPU time.
 fn check_shape(bytes: usize, pkcs1: &[u8]) -> Option<()> {
-    let mut numbers = Reader::of_sequence(pkcs1)?;
+    let mut numbers = Reader::from_sequence(pkcs1)?;
     numbers.unsigned().filter(|version| version.is_empty())?;
     numbers.unsigned().filter(|modulus| modulus.len() == bytes && modulus[0] >= 0x80)?;
     for _ in ["e", "d", "p", "q", "dP", "dQ", "qInv"] {
@@ -111,17 +111,17 @@ fn check_shape(bytes: usize, pkcs1: &[u8]) -> Option<()> {
 
 /// The modulus and the exponent of a public key.
 pub(super) fn components(public: &[u8]) -> Option<(&[u8], &[u8])> {
-    let mut numbers = Reader::of_sequence(public)?;
+    let mut numbers = Reader::from_sequence(public)?;
     Some((numbers.unsigned()?, numbers.unsigned()?))
 }
 
 pub(super) fn verify(
     public: &[u8],
     scheme: Scheme,
-    signed: Signed<'_>,
+    signed: SigningInput<'_>,
     signature: &[u8],
 ) -> Option<()> {
-    let (_, parameters) = row(&SIGNATURES, &scheme)?;
+    let (_, parameters) = lookup(&SIGNATURES, &scheme)?;
     UnparsedPublicKey::new(parameters, public)
         .verify_digest(&signed.digest(scheme)?, signature)
         .ok()
@@ -134,7 +134,7 @@ pub(super) fn encrypt(
     what: &'static str,
     plaintext: &[u8],
 ) -> Result<Vec<u8>, CryptoError> {
-    let padding = row(&OAEP, &scheme)
+    let padding = lookup(&OAEP, &scheme)
         .filter(|_| public.algorithm.family() == Family::Rsa)
         .ok_or(public.unsupported("encrypt with this scheme"))?;
     let key = PublicEncryptingKey::from_der(&public.spki())

@@ -5,16 +5,16 @@ use model_types::{Algorithm, Scheme};
 
 /// The data to sign or verify: a full message or a precomputed digest.
 #[derive(Clone, Copy, Debug)]
-pub enum Signed<'a> {
+pub enum SigningInput<'a> {
     Message(&'a [u8]),
     /// The message's digest, computed with the signature scheme's hash function.
     Digest(&'a [u8]),
 }
 
-impl<'a> Signed<'a> {
+impl<'a> SigningInput<'a> {
     /// Returns whether the algorithm and scheme support this input and context. An unsupported
     /// context is rejected, never silently ignored.
-    pub(super) fn fits(self, algorithm: Algorithm, scheme: Scheme, context: &[u8]) -> bool {
+    pub(super) fn is_supported(self, algorithm: Algorithm, scheme: Scheme, context: &[u8]) -> bool {
         let context_max = if matches!(scheme, Scheme::MlDsa | Scheme::Ed25519Ph) { 255 } else { 0 };
         let input_fits = match self {
             Self::Message(_) => true,

@@ -5,7 +5,7 @@ use aws_lc_rs::{hkdf, hmac};
 use model_types::Algorithm;
 use zeroize::Zeroizing;
 
-use super::{DAMAGED, row, secret};
+use super::{DAMAGED, lookup, secret};
 use crate::{CryptoError, SecretBytes};
 
 /// The maximum output length of HKDF-SHA-256: 255 blocks.
@@ -21,7 +21,7 @@ pub(super) fn hmac_key(algorithm: Algorithm, key: &[u8]) -> Option<hmac::Key> {
         (Algorithm::HmacSha384, hmac::HMAC_SHA384),
         (Algorithm::HmacSha512, hmac::HMAC_SHA512),
     ];
-    Some(hmac::Key::new(row(&hashes, &algorithm)?, key))
+    Some(hmac::Key::new(lookup(&hashes, &algorithm)?, key))
 }
 
 pub(super) fn derive(

@@ -14,7 +14,7 @@ use model_types::Algorithm;
 use proptest::prelude::*;
 use proptest::sample::Index;
 
-pub(crate) use self::openssl::{File, known_to_openssl};
+pub(crate) use self::openssl::{TempFile, known_to_openssl};
 use super::Key;
 use crate::SecretBytes;
 
@@ -61,19 +61,19 @@ pub(crate) fn openssl(words: &str, input: &[u8]) -> Vec<u8> {
 
 /// Random mutations of a valid input, which reach deeper into a parser than random bytes do.
 #[derive(Clone, Debug)]
-pub(crate) struct Damage {
+pub(crate) struct Mutation {
     bytes: Vec<(Index, u8)>,
     cut: Option<Index>,
 }
 
-impl Damage {
+impl Mutation {
     pub(crate) fn any() -> impl Strategy<Value = Self> {
         let bytes = proptest::collection::vec(any::<(Index, u8)>(), 0..4);
         let cut = proptest::option::weighted(0.2, any::<Index>());
         (bytes, cut).prop_map(|(bytes, cut)| Self { bytes, cut })
     }
 
-    pub(crate) fn to(&self, whole: &[u8]) -> Vec<u8> {
+    pub(crate) fn apply(&self, whole: &[u8]) -> Vec<u8> {
         let mut damaged = whole.to_vec();
         for (at, byte) in &self.bytes {
             // Aim half of the mutations at the first 40 bytes, where the headers are.

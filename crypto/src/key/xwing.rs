@@ -11,26 +11,26 @@ use super::{agreement, mlkem};
 use crate::SecretBytes;
 use crate::digest::Hasher;
 
-const SEED: usize = 32;
-const LATTICE_SEED: usize = 64;
+const SEED_LEN: usize = 32;
+const LATTICE_SEED_LEN: usize = 64;
 /// The length of the X25519 point at the end of every X-Wing public key and ciphertext.
-const POINT: usize = 32;
+const POINT_LEN: usize = 32;
 const LABEL: &[u8] = br"\.//^\";
 
-pub(super) struct Private {
-    lattice: mlkem::Private,
-    curve: agreement::Private,
+pub(super) struct XWingKey {
+    lattice: mlkem::MlKemKey,
+    curve: agreement::AgreementKey,
     public: Vec<u8>,
 }
 
-impl Private {
+impl XWingKey {
     pub(super) fn new(seed: &[u8]) -> Option<Self> {
         let mut shake = Shake256::default();
-        shake.update(Some(seed).filter(|seed| seed.len() == SEED)?);
-        let mut seeds = Zeroizing::new([0; LATTICE_SEED + POINT]);
+        shake.update(Some(seed).filter(|seed| seed.len() == SEED_LEN)?);
+        let mut seeds = Zeroizing::new([0; LATTICE_SEED_LEN + POINT_LEN]);
         shake.finalize_xof().read(&mut *seeds);
-        let lattice = mlkem::Private::new(Algorithm::MlKem768, &seeds[..LATTICE_SEED])?;
-        let curve = agreement::Private::new(Algorithm::X25519, &seeds[LATTICE_SEED..])?;
+        let lattice = mlkem::MlKemKey::new(Algorithm::MlKem768, &seeds[..LATTICE_SEED_LEN])?;
+        let curve = agreement::AgreementKey::new(Algorithm::X25519, &seeds[LATTICE_SEED_LEN..])?;
         Some(Self { public: [lattice.public(), curve.public()].concat(), lattice, curve })
     }
 
@@ -39,16 +39,16 @@ impl Private {
     }
 
     pub(super) fn decapsulate(&self, ciphertext: &[u8]) -> Option<SecretBytes> {
-        let (ciphertext, ephemeral) = ciphertext.split_last_chunk::<POINT>()?;
+        let (ciphertext, ephemeral) = ciphertext.split_last_chunk::<POINT_LEN>()?;
         let secrets = [self.lattice.decapsulate(ciphertext)?, self.curve.agree(ephemeral)?];
         Some(combine(&secrets, ephemeral, self.curve.public()))
     }
 }
 
 pub(super) fn encapsulate(public: &[u8]) -> Option<(SecretBytes, Vec<u8>)> {
-    let (lattice, point) = public.split_last_chunk::<POINT>()?;
+    let (lattice, point) = public.split_last_chunk::<POINT_LEN>()?;
     let (shared, ciphertext) = mlkem::encapsulate(Algorithm::MlKem768, lattice)?;
-    let ephemeral = agreement::Private::ephemeral_x25519()?;
+    let ephemeral = agreement::AgreementKey::ephemeral_x25519()?;
     let shared = combine(&[shared, ephemeral.agree(point)?], ephemeral.public(), point);
     Some((shared, [&ciphertext, ephemeral.public()].concat()))
 }

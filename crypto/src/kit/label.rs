@@ -19,27 +19,27 @@ pub enum KitError {
     #[error("the shares are of different kits: {expected} and {found}")]
     Mixed { expected: String, found: String },
     #[error("two different files both claim to be share {0} of the kit")]
-    Contradiction(u8),
+    ConflictingShares(u8),
     #[error("{found} of the kit's shares were given, {needed} are needed")]
     TooFew { needed: u8, found: usize },
     #[error("the shares do not decrypt the kit's key, although each has a valid checksum")]
-    DoesNotOpen,
+    DecryptionFailed,
     #[error("the kit's key cannot unwrap the escrowed KEK")]
-    Foreign,
+    WrongKit,
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
 
 /// The public metadata of a recovery kit, which every share repeats.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Label {
+pub struct KitLabel {
     pub id: [u8; 16],
     pub name: String,
     pub threshold: u8,
     pub shares: u8,
 }
 
-impl Label {
+impl KitLabel {
     /// Returns the AAD for the kit's encrypted private key. The name is informational and covered
     /// only by the share's checksum.
     pub(super) fn aad(&self) -> Vec<u8> {
@@ -47,7 +47,7 @@ impl Label {
     }
 }
 
-impl fmt::Display for Label {
+impl fmt::Display for KitLabel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,

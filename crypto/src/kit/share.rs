@@ -20,12 +20,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use zeroize::Zeroizing;
 
-use super::label::{KitError, Label, SHARES_MAX};
+use super::label::{KitError, KitLabel, SHARES_MAX};
 use crate::kit::shamir::Point;
 use crate::{SecretBytes, digest};
 
-pub(super) const SECRET: usize = 32;
-const CHECKSUM: usize = 16;
+pub(super) const SECRET_LEN: usize = 32;
+const CHECKSUM_LEN: usize = 16;
 /// The maximum size of a share file, far above that of any valid share.
 const FILE_MAX: usize = 64 * 1024;
 const FIELDS: [&str; 8] =
@@ -33,13 +33,13 @@ const FIELDS: [&str; 8] =
 
 /// One share of a recovery kit.
 pub struct KitShare {
-    pub(super) label: Label,
+    pub(super) label: KitLabel,
     pub(super) point: Point,
     pub(super) sealed: Vec<u8>,
 }
 
 impl KitShare {
-    pub fn label(&self) -> &Label {
+    pub fn label(&self) -> &KitLabel {
         &self.label
     }
 
@@ -69,7 +69,7 @@ impl KitShare {
         if *format != "1" {
             return Err(KitError::Format { found: (*format).to_owned() });
         }
-        let told = fields.remove("checksum").ok_or_else(|| malformed("it has no checksum"))?;
+        let stated = fields.remove("checksum").ok_or_else(|| malformed("it has no checksum"))?;
         if let Some(unknown) = fields.keys().find(|name| !FIELDS.contains(name)) {
             return Err(malformed(&format!("the field {unknown:?} is unknown")));
         }
@@ -78,7 +78,7 @@ impl KitShare {
             field.ok_or_else(|| malformed(&format!("the field {name:?} is missing")))
         };
         let values = FIELDS.map(field).into_iter().collect::<Result<Vec<_>, _>>()?;
-        if told != checksum(&values) {
+        if stated != checksum(&values) {
             return Err(KitError::Damaged);
         }
         let number = |name: &str| {
@@ -92,7 +92,7 @@ impl KitShare {
         let mut id = [0; 16];
         hex::decode_to_slice(field("kit")?, &mut id)
             .map_err(|_| malformed("the kit's id is not 32 hex digits"))?;
-        let label = Label {
+        let label = KitLabel {
             id,
             name: field("name")?.to_owned(),
             threshold: number("threshold")?,
@@ -102,7 +102,7 @@ impl KitShare {
         let counts = (1..=label.shares).contains(&label.threshold)
             && (1..=label.shares).contains(&point.x)
             && label.shares <= SHARES_MAX;
-        if !counts || point.y.len() != SECRET {
+        if !counts || point.y.len() != SECRET_LEN {
             return Err(malformed(
                 "its share number, threshold, share count or secret length is invalid",
             ));
@@ -112,7 +112,7 @@ impl KitShare {
 
     /// Formats the share as a text file.
     pub fn to_text(&self) -> Zeroizing<String> {
-        let Label { id, name, threshold, shares } = &self.label;
+        let KitLabel { id, name, threshold, shares } = &self.label;
         let index = self.point.x;
         let secret = self.point.y.expose(|secret| Zeroizing::new(STANDARD.encode(secret)));
         let numbers = [index, *threshold, *shares].map(|number| number.to_string());
@@ -168,5 +168,5 @@ fn checksum(values: &[&str]) -> String {
             parts.extend([name.as_bytes(), value.as_bytes()]);
             parts
         });
-    hex::encode(&digest::sha256_parts(&parts)[..CHECKSUM])
+    hex::encode(&digest::sha256_parts(&parts)[..CHECKSUM_LEN])
 }

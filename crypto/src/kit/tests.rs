@@ -8,13 +8,13 @@ use super::*;
 
 const NONCE: usize = 12;
 
-fn kit() -> (KitPrivate, Vec<KitShare>) {
-    let kit = KitPrivate::generate().unwrap();
+fn kit() -> (KitPrivateKey, Vec<KitShare>) {
+    let kit = KitPrivateKey::generate().unwrap();
     let shares = kit.split("offsite", 2, 3).unwrap();
     (kit, shares)
 }
 
-fn again(share: &KitShare) -> KitShare {
+fn reparse(share: &KitShare) -> KitShare {
     KitShare::parse(&share.to_text()).unwrap()
 }
 
@@ -25,22 +25,22 @@ fn a_kit_comes_back_from_its_files_and_rewraps() {
     let kek = SecretBytes::random(32).unwrap();
     let escrowed = kek_share::wrap(kit.public(), &kek).unwrap();
     for chosen in [[0, 1], [1, 2], [2, 0]] {
-        let shares = chosen.map(|index| again(&shares[index]));
-        let back = KitPrivate::combine(&shares).unwrap();
+        let shares = chosen.map(|index| reparse(&shares[index]));
+        let back = KitPrivateKey::combine(&shares).unwrap();
         assert_eq!((back.id(), back.public()), (kit.id(), kit.public()));
         let share = back.rewrap(&escrowed, slot.public()).unwrap();
         assert!(slot.open(&share).unwrap().ct_eq(&kek));
     }
-    let other = KitPrivate::generate().unwrap();
-    assert_eq!(other.rewrap(&escrowed, slot.public()), Err(KitError::Foreign));
+    let other = KitPrivateKey::generate().unwrap();
+    assert_eq!(other.rewrap(&escrowed, slot.public()), Err(KitError::WrongKit));
     assert!(kit.rewrap(&escrowed, b"no key").is_err());
 }
 
 #[test]
 fn a_kit_of_one_share_is_whole() {
-    let kit = KitPrivate::generate().unwrap();
+    let kit = KitPrivateKey::generate().unwrap();
     let shares = kit.split("safe", 1, 1).unwrap();
-    assert_eq!(KitPrivate::combine(&[again(&shares[0])]).unwrap().public(), kit.public());
+    assert_eq!(KitPrivateKey::combine(&[reparse(&shares[0])]).unwrap().public(), kit.public());
     assert!(kit.split("safe", 2, 1).is_err());
     assert!(kit.split("safe", 1, SHARES_MAX + 1).is_err());
     assert!(kit.split("two\nlines", 1, 1).is_err());
@@ -52,21 +52,21 @@ fn too_few_mixed_and_contradicting_shares_are_told_apart() {
     let (kit, shares) = kit();
     let (_, strangers) = self::kit();
     let few = |found| KitError::TooFew { needed: 2, found };
-    let one = || again(&shares[0]);
-    assert_eq!(KitPrivate::combine(&[one()]).unwrap_err(), few(1));
-    assert_eq!(KitPrivate::combine(&[one(), one()]).unwrap_err(), few(1), "twice is once");
-    assert!(matches!(KitPrivate::combine(&[]), Err(KitError::TooFew { .. })));
-    let mixed = KitPrivate::combine(&[one(), again(&strangers[1])]).unwrap_err();
+    let one = || reparse(&shares[0]);
+    assert_eq!(KitPrivateKey::combine(&[one()]).unwrap_err(), few(1));
+    assert_eq!(KitPrivateKey::combine(&[one(), one()]).unwrap_err(), few(1), "twice is once");
+    assert!(matches!(KitPrivateKey::combine(&[]), Err(KitError::TooFew { .. })));
+    let mixed = KitPrivateKey::combine(&[one(), reparse(&strangers[1])]).unwrap_err();
     assert!(matches!(mixed, KitError::Mixed { .. }), "{mixed}");
     // Shares from two different splits of the same kit cannot be combined.
     let resplit = kit.split("offsite", 2, 3).unwrap();
-    let mixed = KitPrivate::combine(&[one(), again(&resplit[1])]).unwrap_err();
+    let mixed = KitPrivateKey::combine(&[one(), reparse(&resplit[1])]).unwrap_err();
     assert!(matches!(mixed, KitError::Mixed { .. }), "{mixed}");
     let forged = KitShare { point: Point { x: 1, y: SecretBytes::random(32).unwrap() }, ..one() };
-    let contradiction = KitPrivate::combine(&[one(), forged]).unwrap_err();
-    assert_eq!(contradiction, KitError::Contradiction(1));
+    let contradiction = KitPrivateKey::combine(&[one(), forged]).unwrap_err();
+    assert_eq!(contradiction, KitError::ConflictingShares(1));
     let forged = KitShare { point: Point { x: 2, y: SecretBytes::random(32).unwrap() }, ..one() };
-    assert_eq!(KitPrivate::combine(&[one(), forged]).unwrap_err(), KitError::DoesNotOpen);
+    assert_eq!(KitPrivateKey::combine(&[one(), forged]).unwrap_err(), KitError::DecryptionFailed);
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn a_damaged_file_is_never_a_share() {
 }
 
 #[test]
-fn a_share_says_nothing_secret_of_itself() {
+fn debug_output_hides_the_secret() {
     let (kit, shares) = kit();
     let shown = format!("{:?} {kit:?}", shares[0]);
     let secret = shares[0].point.y.expose(|secret| STANDARD.encode(secret));
@@ -106,7 +106,7 @@ fn a_share_says_nothing_secret_of_itself() {
 
 /// A recovery drill must decrypt a canary ciphertext built the way an HSM builds it.
 #[test]
-fn a_drill_knows_the_right_kek() {
+fn check_accepts_only_the_matching_kek() {
     let (kit, _) = kit();
     let kek = SecretBytes::random(32).unwrap();
     let sealed_canary = |id: &[u8; 16]| {
@@ -126,8 +126,8 @@ fn a_drill_knows_the_right_kek() {
     let escrowed = kek_share::wrap(kit.public(), &kek).unwrap();
     let canary = sealed_canary(&[7; 16]);
     assert_eq!(kit.check(&escrowed, &[7; 16], &canary), Ok(()));
-    assert_eq!(kit.check(&escrowed, &[8; 16], &canary), Err(KitError::Foreign));
-    assert_eq!(kit.check(&escrowed, &[7; 16], &canary[1..]), Err(KitError::Foreign));
+    assert_eq!(kit.check(&escrowed, &[8; 16], &canary), Err(KitError::WrongKit));
+    assert_eq!(kit.check(&escrowed, &[7; 16], &canary[1..]), Err(KitError::WrongKit));
     let other = kek_share::wrap(kit.public(), &SecretBytes::random(32).unwrap()).unwrap();
-    assert_eq!(kit.check(&other, &[7; 16], &canary), Err(KitError::Foreign));
+    assert_eq!(kit.check(&other, &[7; 16], &canary), Err(KitError::WrongKit));
 }

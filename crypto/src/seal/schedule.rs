@@ -9,7 +9,7 @@ use hkdf::Hkdf;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
-use crate::cipher::detached::TAG;
+use crate::cipher::detached::TAG_LEN;
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
 const VERSION: &[u8] = b"HPKE-v1";
@@ -25,7 +25,7 @@ pub(super) fn seal(
     plaintext: &[u8],
 ) -> Result<Vec<u8>, CryptoError> {
     let (key, nonce) = schedule(kem, shared, info);
-    let mut sealed = Vec::with_capacity(plaintext.len() + TAG);
+    let mut sealed = Vec::with_capacity(plaintext.len() + TAG_LEN);
     sealed.extend_from_slice(plaintext);
     key.seal_in_place_append_tag(nonce, Aad::empty(), &mut sealed)
         .map_err(|_| CryptoError::Library("seal"))?;
@@ -38,7 +38,7 @@ pub(super) fn open(
     info: &[u8],
     sealed: &[u8],
 ) -> Result<SecretBytes, CryptographicFailure> {
-    let (ciphertext, tag) = sealed.split_last_chunk::<TAG>().ok_or(CryptographicFailure)?;
+    let (ciphertext, tag) = sealed.split_last_chunk::<TAG_LEN>().ok_or(CryptographicFailure)?;
     let (key, nonce) = schedule(kem, shared, info);
     SecretBytes::fill(ciphertext.len(), |plaintext| {
         key.open_separate_gather(nonce, Aad::empty(), ciphertext, tag, plaintext)

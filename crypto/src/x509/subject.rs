@@ -82,7 +82,7 @@ fn encode(part: &str, place: usize) -> Result<Vec<u8>, X509Error> {
 impl Attribute {
     fn unescape(&self, text: &str) -> Result<String, X509Error> {
         if text.starts_with('#') {
-            return Err(self.breaks("begins with #, which needs a backslash before it"));
+            return Err(self.violation("begins with #, which needs a backslash before it"));
         }
         let is_special = |byte: &u8| SPECIAL.as_bytes().contains(byte);
         let (mut rest, mut value) = (text.as_bytes(), Vec::new());
@@ -93,15 +93,19 @@ impl Attribute {
                     let byte = digits.get(..2).and_then(|digits| hex::decode(digits).ok());
                     let rule =
                         "has a backslash before neither a special character nor two hex digits";
-                    (byte.ok_or(self.breaks(rule))?[0], 3)
+                    (byte.ok_or(self.violation(rule))?[0], 3)
                 }
                 [byte, ..] if !is_special(byte) => (*byte, 1),
-                _ => return Err(self.breaks("has one of \" + ; < > without a backslash before it")),
+                _ => {
+                    return Err(
+                        self.violation("has one of \" + ; < > without a backslash before it")
+                    );
+                }
             };
             value.push(byte);
             rest = &rest[length..];
         }
-        String::from_utf8(value).map_err(|_| self.breaks("has escapes that are not UTF-8"))
+        String::from_utf8(value).map_err(|_| self.violation("has escapes that are not UTF-8"))
     }
 
     fn check(&self, value: &str) -> Result<(), X509Error> {
@@ -110,24 +114,24 @@ impl Attribute {
         let is_country = value.len() == 2 && value.bytes().all(|byte| byte.is_ascii_uppercase());
         let (got, max) = (value.chars().count(), self.characters_max);
         if value.is_empty() {
-            Err(self.breaks("is empty"))
+            Err(self.violation("is empty"))
         } else if self.name == "C" && !is_country {
-            Err(self.breaks("must be two capital letters, such as DE"))
+            Err(self.violation("must be two capital letters, such as DE"))
         } else if got > max {
             Err(X509Error::TooLong { what: self.name, unit: "characters", got, max })
         } else if value.contains(char::is_control) {
-            Err(self.breaks("has a control character"))
+            Err(self.violation("has a control character"))
         } else if self.tag == IA5_STRING && !value.is_ascii() {
-            Err(self.breaks("must be ASCII"))
+            Err(self.violation("must be ASCII"))
         } else if self.tag == PRINTABLE_STRING && !value.bytes().all(is_printable) {
             Err(self
-                .breaks("may have only ASCII letters, digits, blanks and ' ( ) + , - . / : = ?"))
+                .violation("may have only ASCII letters, digits, blanks and ' ( ) + , - . / : = ?"))
         } else {
             Ok(())
         }
     }
 
-    fn breaks(&self, rule: &'static str) -> X509Error {
+    fn violation(&self, rule: &'static str) -> X509Error {
         X509Error::Attribute { attribute: self.name, rule }
     }
 }

@@ -3,7 +3,7 @@ use proptest::prelude::*;
 use x509_parser::parse_x509_certificate;
 
 use super::*;
-use crate::key::tests::{Damage, File, key, keys, known_to_openssl, openssl};
+use crate::key::tests::{Mutation, TempFile, key, keys, known_to_openssl, openssl};
 
 const NAME: &str = r"CN=Müller\, Söhne,OU=a\+b,O=Example,L=Köln,ST=NRW,C=DE,DC=example,emailAddress=me@example.com,serialNumber=42";
 /// A validity period from 2020 to 2060, in Unix seconds.
@@ -31,7 +31,7 @@ fn certificate(name: &str) -> String {
     .unwrap()
 }
 
-fn shown(words: &str, pem: &str) -> String {
+fn openssl_text(words: &str, pem: &str) -> String {
     String::from_utf8(openssl(words, pem.as_bytes())).unwrap()
 }
 
@@ -46,14 +46,14 @@ fn openssl_verifies_requests_and_certificates_and_reads_what_was_asked_for() {
         let request = csr(key, Purpose::SignVerify, &subject()).unwrap();
         // Verify with `x509 -req`, because in OpenSSL 3.0 `req -verify` exits successfully even for
         // a bad signature.
-        let issuer = File::of(openssl("genpkey -algorithm ED25519", b""));
-        shown(&format!("x509 -req -signkey {issuer}"), &request);
+        let issuer = TempFile::with_content(openssl("genpkey -algorithm ED25519", b""));
+        openssl_text(&format!("x509 -req -signkey {issuer}"), &request);
         let certificate = self_signed(key, Purpose::SignVerify, &subject(), VALID, true).unwrap();
-        let trusted = File::of(&certificate);
-        shown(&format!("verify -x509_strict -check_ss_sig -CAfile {trusted}"), &certificate);
+        let trusted = TempFile::with_content(&certificate);
+        openssl_text(&format!("verify -x509_strict -check_ss_sig -CAfile {trusted}"), &certificate);
 
-        let certificate = shown(&format!("x509 {show}"), &certificate);
-        for text in [&shown(&format!("req {show}"), &request), &certificate] {
+        let certificate = openssl_text(&format!("x509 {show}"), &certificate);
+        for text in [&openssl_text(&format!("req {show}"), &request), &certificate] {
             for expected in [&format!("Subject: {NAME}\n"), names, &key.public().unwrap().pem()] {
                 assert!(text.contains(expected), "{algorithm}: no {expected} in {text}");
             }
@@ -64,7 +64,7 @@ fn openssl_verifies_requests_and_certificates_and_reads_what_was_asked_for() {
             assert!(certificate.contains(expected), "{algorithm}: no {expected} in {certificate}");
         }
     }
-    let leaf = shown("x509 -noout -text", &certificate("CN=a"));
+    let leaf = openssl_text("x509 -noout -text", &certificate("CN=a"));
     assert!(leaf.contains("CA:FALSE") && leaf.contains("Digital Signature\n"), "{leaf}");
 }
 
@@ -78,18 +78,21 @@ fn a_certificate_passes_strict_verification_for_every_purpose_of_its_key() {
     for (key, purpose, uses) in cases.chain([dual]) {
         for is_ca in [false, true] {
             let pem = self_signed(key, purpose, &subject(), VALID, is_ca).unwrap();
-            let trusted = File::of(&pem);
+            let trusted = TempFile::with_content(&pem);
             for usage in uses {
-                shown(&format!("verify -x509_strict -purpose {usage} -CAfile {trusted}"), &pem);
+                openssl_text(
+                    &format!("verify -x509_strict -purpose {usage} -CAfile {trusted}"),
+                    &pem,
+                );
             }
-            assert!(shown("x509 -noout -text", &pem).contains("Authority Key Identifier"));
+            assert!(openssl_text("x509 -noout -text", &pem).contains("Authority Key Identifier"));
             let der = Chain::parse_pem(&pem).unwrap().der;
             let (_, parsed) = parse_x509_certificate(&der).unwrap();
             assert!(parsed.raw_serial().len() == 16 && parsed.raw_serial()[0] < 0x80);
         }
     }
     let request =
-        shown("req -noout -text", &csr(rsa, Purpose::SignAndEncrypt, &subject()).unwrap());
+        openssl_text("req -noout -text", &csr(rsa, Purpose::SignAndEncrypt, &subject()).unwrap());
     assert!(
         request.contains("Digital Signature, Key Encipherment, Data Encipherment"),
         "{request}"
@@ -113,7 +116,7 @@ fn every_key_that_signs_makes_a_certificate_of_its_own_and_no_other_key_does() {
         if algorithm.family() == Family::MlDsa {
             let (_, parsed) = parse_x509_certificate(&chain.der).unwrap();
             assert_eq!(parsed.signature_algorithm, parsed.public_key().algorithm);
-            let signed = Signed::Message(parsed.tbs_certificate.as_ref());
+            let signed = SigningInput::Message(parsed.tbs_certificate.as_ref());
             assert!(public.verify(
                 Scheme::MlDsa,
                 signed,
@@ -163,7 +166,7 @@ fn a_value_that_is_no_text_is_written_in_hex() {
 }
 
 #[test]
-fn a_bad_name_is_told_what_is_wrong() {
+fn invalid_subject_has_a_specific_error() {
     for (name, expected) in [
         ("", "part 1 of the subject is not TYPE=value"),
         ("CN=a,", "part 2 of the subject is not TYPE=value"),
@@ -186,7 +189,7 @@ fn a_bad_name_is_told_what_is_wrong() {
 }
 
 #[test]
-fn a_bad_alternative_name_is_told_by_its_place() {
+fn invalid_alternative_name_is_reported_by_position() {
     let bad = [
         "",
         "example.com",
@@ -214,8 +217,9 @@ fn a_bad_alternative_name_is_told_by_its_place() {
 #[test]
 fn a_chain_is_its_certificates_and_nothing_else() {
     let private = openssl("genpkey -algorithm ED25519", b"");
-    let file = File::of(&private);
-    let leaf = shown(&format!("req -x509 -key {file} -multivalue-rdn -subj /O=b/CN=a+UID=c"), "");
+    let file = TempFile::with_content(&private);
+    let leaf =
+        openssl_text(&format!("req -x509 -key {file} -multivalue-rdn -subj /O=b/CN=a+UID=c"), "");
     let both = format!("{leaf}{}", certificate("CN=root"));
     let chain =
         Chain::parse_pem(&format!("\u{feff}a comment\n{both}").replace('\n', "\r\n")).unwrap();
@@ -258,10 +262,10 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_chain_is_refused_or_kept_as_it_came(damage in Damage::any()) {
+    fn a_damaged_chain_is_refused_or_kept_as_it_came(damage in Mutation::any()) {
         let pem = certificate(NAME);
-        let _ = Chain::parse_pem(&String::from_utf8_lossy(&damage.to(pem.as_bytes())));
-        if let Ok(chain) = Chain::parse_der(&damage.to(&Chain::parse_pem(&pem).unwrap().der)) {
+        let _ = Chain::parse_pem(&String::from_utf8_lossy(&damage.apply(pem.as_bytes())));
+        if let Ok(chain) = Chain::parse_der(&damage.apply(&Chain::parse_pem(&pem).unwrap().der)) {
             prop_assert_eq!(Chain::parse_pem(&chain.pem()), Ok(chain));
         }
     }

@@ -1,7 +1,7 @@
 //! Classifies the errors of a protocol's handler, so that the gateway can count and audit them.
 
 use model_types::Namespace;
-use pipeline::{Error, Place};
+use pipeline::{Error, RequestTarget};
 
 use crate::error::GatewayError;
 
@@ -26,7 +26,7 @@ pub enum RequestError<E> {
 #[derive(Clone, Debug, Default)]
 pub struct AuditTarget {
     pub namespace: Namespace,
-    pub resource: Place,
+    pub resource: RequestTarget,
     pub dry_run: bool,
 }
 

@@ -1,7 +1,7 @@
 //! Assigns each request its request id and its operation id.
 
 use model_types::OperationId;
-use pipeline::Seams;
+use pipeline::Environment;
 
 use crate::forwarding::envelope::REQUEST_ID_MAX;
 
@@ -14,9 +14,10 @@ pub struct RequestIds {
 }
 
 impl RequestIds {
-    pub(super) fn new(proposed: Option<&[u8]>, environment: &Seams) -> Self {
+    pub(super) fn new(proposed: Option<&[u8]>, environment: &Environment) -> Self {
         // Generate the bytes of both ids with one system call.
-        let random = environment.secret().expect("the operating system provides random bytes");
+        let random =
+            environment.random_secret().expect("the operating system provides random bytes");
         let (ids, _) = random.as_chunks();
         let request_id = match proposed.filter(|id| is_valid(id)) {
             Some(id) => String::from_utf8_lossy(id).into_owned(),
@@ -41,8 +42,9 @@ mod tests {
 
     #[test]
     fn a_proposed_request_id_is_kept_only_if_valid() {
-        let kept =
-            |id: &str| RequestIds::new(Some(id.as_bytes()), &Seams::system()).request_id == id;
+        let kept = |id: &str| {
+            RequestIds::new(Some(id.as_bytes()), &Environment::system()).request_id == id
+        };
         assert!(kept("a") && kept(&"a".repeat(128)));
         assert!(!kept("") && !kept(&"a".repeat(129)) && !kept("a b") && !kept("\u{e9}"));
     }

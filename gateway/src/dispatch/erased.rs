@@ -1,7 +1,7 @@
 //! Erases the type of a request, so that the retry and forwarding code is compiled only once.
 
 use bytes::Bytes;
-use pipeline::{Error, Invocation};
+use pipeline::{Error, RequestContext};
 use tokio::time::Instant;
 
 use crate::forwarding::encoding::DecodeError;
@@ -13,7 +13,7 @@ pub(crate) trait ErasedRequest: Send {
     fn kind(&self) -> RequestKind;
 
     /// Serves the request on the local node and stores the response.
-    fn serve<'a>(&'a mut self, context: &'a mut Invocation) -> ResponseFuture<'a, ()>;
+    fn serve<'a>(&'a mut self, context: &'a mut RequestContext) -> ResponseFuture<'a, ()>;
 
     fn encode(&self, request: &RequestMetadata, attempt: u16, now: Instant) -> Bytes;
 
@@ -46,7 +46,7 @@ impl<N: Sync, A: TypedRequest<N>> ErasedRequest for PendingRequest<'_, N, A> {
         A::KIND
     }
 
-    fn serve<'a>(&'a mut self, context: &'a mut Invocation) -> ResponseFuture<'a, ()> {
+    fn serve<'a>(&'a mut self, context: &'a mut RequestContext) -> ResponseFuture<'a, ()> {
         let future = self.typed.serve(self.node, context);
         Box::pin(async {
             self.response = Some(envelope::catch_panic(future).await?);

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use access_service::messages::LoginIssuers;
-use cluster_service::{Backup, Health};
+use cluster_service::{BackupStream, NodeHealth};
 use model_types::{Action, Namespace, Span, TokenId};
-use pipeline::{About, Consent, Error, Invocation, Place};
+use pipeline::{Error, OperatorConsent, RequestAttributes, RequestContext, RequestTarget};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -21,7 +21,7 @@ use crate::services::Services;
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Dispatcher<Services> {
-    pub fn health(&self) -> Health {
+    pub fn health(&self) -> NodeHealth {
         self.node().cluster.condition.health()
     }
 
@@ -33,7 +33,7 @@ impl Dispatcher<Services> {
     /// Answers a readiness probe, and records what the load balancer was told.
     pub fn report_ready(&self) -> bool {
         let ready = self.is_ready();
-        self.node().cluster.condition.steering().tell(ready);
+        self.node().cluster.condition.readiness_probes().record(ready);
         ready
     }
 
@@ -41,7 +41,7 @@ impl Dispatcher<Services> {
     /// readiness probe, because it may also be used to route traffic.
     pub fn report_settled(&self) -> bool {
         let settled = self.node().cluster.condition.is_settled();
-        self.node().cluster.condition.steering().tell(settled);
+        self.node().cluster.condition.readiness_probes().record(settled);
         settled
     }
 
@@ -65,17 +65,17 @@ impl Dispatcher<Services> {
         self.node().access.wants_certificates()
     }
 
-    pub async fn next_recovery(&self) -> Result<access_service::Recovery, GatewayError> {
+    pub async fn next_recovery(&self) -> Result<access_service::RecoveryParameters, GatewayError> {
         self.catch_up(Instant::now(), Instant::now() + ADMIN_TIMEOUT).await?;
         Ok(self.node().access.next_recovery()?)
     }
 
     pub async fn recover_access(
         &self,
-        consent: Consent,
+        consent: OperatorConsent,
         ttl: Span,
     ) -> Result<(TokenId, Zeroizing<String>), GatewayError> {
-        let operation = self.node().seams().operation().map_err(Error::from)?;
+        let operation = self.node().environment().new_operation_id().map_err(Error::from)?;
         self.send(
             &RequestMetadata::internal(operation, Instant::now() + ADMIN_TIMEOUT),
             &RecoverAccess { consent, ttl },
@@ -89,14 +89,16 @@ impl Dispatcher<Services> {
         &self,
         request: &AdmittedRequest,
         action: Action,
-        place: Place,
-    ) -> Result<audit_service::Reader, GatewayError> {
+        place: RequestTarget,
+    ) -> Result<audit_service::AuditReader, GatewayError> {
         request.check_action(action)?;
-        let mut context =
-            Invocation { about: About::from(place), ..request.context(action, self.node_id()) };
+        let mut context = RequestContext {
+            attributes: RequestAttributes::from(place),
+            ..request.context(action, self.node_id())
+        };
         let index = self.record_served(request, &mut context).await;
         request.set_receipt(context.progress.leaf);
-        self.node().local.applied(index?, request.deadline).await?;
+        self.node().local.wait_applied(index?, request.deadline).await?;
         Ok(self.node().audit.reader(context)?)
     }
 
@@ -105,7 +107,7 @@ impl Dispatcher<Services> {
         &self,
         request: &AdmittedRequest,
         recipients: &[String],
-    ) -> Result<Backup, GatewayError> {
+    ) -> Result<BackupStream, GatewayError> {
         request.check_action(Action::MakeBackup)?;
         let mut context = request.context(Action::MakeBackup, self.node_id());
         if self.node().is_audited() {

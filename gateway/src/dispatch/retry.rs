@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_point_at_one_another_are_believed_only_so_long() {
+    fn circular_leader_hints_cause_a_pause() {
         let mut retry = LeaderRetry::new(RequestKind::Read, false, Duration::from_secs(1));
         let (one, two) = (NodeId(1), NodeId(2));
         let at = |node| AttemptError::NotLeader { leader: Some(node) };
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hint_is_followed_even_when_patience_is_at_its_end() {
+    fn a_hint_is_followed_after_the_wait_budget_is_spent() {
         let mut retry = LeaderRetry::new(RequestKind::Change, false, RETRY_DELAY);
         retry.record_wait(RETRY_DELAY);
         let hint = AttemptError::NotLeader { leader: Some(NodeId(2)) };

@@ -55,7 +55,7 @@ impl<N: Node> Dispatcher<N> {
         if last.is_none_or(|began| began < since) {
             let began = Instant::now();
             let request = RequestMetadata::internal(
-                self.node().seams().operation().map_err(Error::from)?,
+                self.node().environment().new_operation_id().map_err(Error::from)?,
                 deadline,
             );
             match self.send(&request, &CatchUp {}).await {

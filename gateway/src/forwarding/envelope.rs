@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use model_types::{Action, Namespace, NodeId, OperationId};
-use pipeline::{Error, ErrorDetail, IdempotencyKey, Invocation, Precondition};
+use pipeline::{Error, ErrorDetail, IdempotencyKey, Precondition, RequestContext};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -114,7 +114,7 @@ pub(crate) fn decode_request(
     from: NodeId,
     payload: &[u8],
     now: Instant,
-) -> Option<(Decoder<'_>, Invocation)> {
+) -> Option<(Decoder<'_>, RequestContext)> {
     let mut body = Decoder::new(payload);
     let head: RequestHead = body.read().ok()?;
     if head.id.len() > REQUEST_ID_MAX {
@@ -138,7 +138,10 @@ pub(crate) fn decode_request(
     };
     Some((
         body,
-        Invocation { attempt: head.repeats.checked_add(1)?, ..request.context(head.action, from) },
+        RequestContext {
+            attempt: head.repeats.checked_add(1)?,
+            ..request.context(head.action, from)
+        },
     ))
 }
 
@@ -161,10 +164,10 @@ pub async fn serve_forwarded<N: Node>(node: &N, from: NodeId, payload: Bytes) ->
 pub(crate) async fn serve<N, A: TypedRequest<N>>(
     node: &N,
     mut body: Decoder<'_>,
-    mut context: Invocation,
+    mut context: RequestContext,
 ) -> Option<Encoded> {
     let typed: A = body.read().ok()?;
-    context.about = typed.about();
+    context.attributes = typed.about();
     let result = catch_panic(typed.serve(node, &mut context)).await;
     Some(encode_response(result, context.progress.leaf, A::item_errors))
 }

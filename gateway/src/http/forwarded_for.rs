@@ -58,7 +58,7 @@ mod tests {
     use crate::tests::rng::SeededRng;
 
     #[test]
-    fn only_a_trusted_proxy_without_the_proxy_protocol_is_believed_a_header() {
+    fn the_header_is_trusted_only_from_an_http_proxy() {
         for (peer, proxy_protocol, reported, source, is_forwarded) in [
             ("10.0.0.1", false, Some("192.0.2.1"), Some("192.0.2.1"), true),
             ("10.0.0.1", false, Some("unknown"), None, true),

@@ -210,7 +210,7 @@ async fn a_connection_of_a_known_caller_may_idle() {
 }
 
 #[tokio::test]
-async fn over_http_2_strangers_do_not_stay_either() {
+async fn idle_unauthenticated_http2_connections_are_closed() {
     let server = start(test_router(), short_timeouts()).await;
     let (mut known, open) = server.over_http2().await;
     get_http2(&mut known, "/known").await;
@@ -223,7 +223,7 @@ async fn over_http_2_strangers_do_not_stay_either() {
 
 /// A streamed response can take minutes, during which the client sends nothing.
 #[tokio::test]
-async fn a_connection_is_not_idle_while_an_answer_goes_on() {
+async fn a_connection_is_not_idle_while_a_response_streams() {
     let (pieces, taken) = tokio::sync::mpsc::unbounded_channel::<&str>();
     let taken = Arc::new(std::sync::Mutex::new(Some(taken)));
     let slow = move || {
@@ -248,7 +248,7 @@ async fn a_connection_is_not_idle_while_an_answer_goes_on() {
 }
 
 #[tokio::test]
-async fn strangers_make_room_for_others() {
+async fn unauthenticated_connections_are_evicted_first() {
     let options = ServeOptions {
         connections_max: 2,
         throttled_timeout: SHORT_TIMEOUT,
@@ -277,7 +277,7 @@ async fn a_connection_over_the_limit_takes_the_place_of_the_oldest() {
 
 /// Behind a load balancer, a client needs a new connection to reach another node.
 #[tokio::test]
-async fn an_answer_that_sends_callers_elsewhere_is_the_last_of_its_connection() {
+async fn a_connection_close_header_closes_the_connection() {
     let elsewhere = || async { ([("connection", "close")], "elsewhere") };
     let router =
         Router::new().route("/", get(|| async { "ok" })).route("/elsewhere", get(elsewhere));
@@ -308,7 +308,7 @@ async fn an_answer_that_sends_callers_elsewhere_is_the_last_of_its_connection() 
 
 /// A request that is in transit when draining starts is served, with `Connection: close`.
 #[tokio::test]
-async fn who_asks_at_the_end_is_answered() {
+async fn a_request_during_the_drain_is_served() {
     let router = Router::new().route("/", get(|| async { "ok" }));
     let server = start(router, ServeOptions::default()).await;
     let mut old = server.connect().await;
@@ -332,7 +332,7 @@ async fn head(stream: &mut TlsStream<TcpStream>) -> String {
 }
 
 #[tokio::test]
-async fn whoever_writes_all_before_reading_gets_the_answer() {
+async fn a_client_that_writes_before_reading_gets_the_response() {
     let refuse = || async { StatusCode::PAYLOAD_TOO_LARGE };
     let server = start(Router::new().route("/", post(refuse)), ServeOptions::default()).await;
     let mut stream = server.connect().await;
@@ -357,7 +357,7 @@ async fn whoever_writes_all_before_reading_gets_the_answer() {
 
 /// Many HTTP/2 clients lose the response if the server resets the request stream.
 #[tokio::test]
-async fn over_http_2_the_rest_of_a_refused_body_is_taken_too() {
+async fn a_rejected_http2_body_is_drained() {
     const PIECES: usize = 96;
     let refuse = || async { StatusCode::PAYLOAD_TOO_LARGE };
     let server = start(Router::new().route("/", post(refuse)), ServeOptions::default()).await;
@@ -377,7 +377,7 @@ async fn over_http_2_the_rest_of_a_refused_body_is_taken_too() {
 }
 
 #[tokio::test]
-async fn answers_that_nobody_takes_do_not_fill_the_strangers_lane() {
+async fn unread_responses_do_not_exhaust_the_unauthenticated_limit() {
     let server = start(test_router(), ServeOptions::default()).await;
     let with_token = || Request::get("https://localhost/").header("authorization", "Bearer fresh");
     let mut untaken = Vec::new();

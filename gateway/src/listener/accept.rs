@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use connection_limiter::Place;
+use connection_limiter::ConnectionPermit;
 use futures_util::future::BoxFuture;
 use rustls::ServerConfig;
 use tokio::net::{TcpListener, TcpStream};
@@ -68,7 +68,7 @@ pub async fn serve(
         };
         match accepted {
             Ok((stream, peer)) => {
-                let slot = shared.connections.enter(peer.ip().into()).await;
+                let slot = shared.connections.admit(peer.ip().into()).await;
                 tasks.spawn(Arc::clone(&acceptor).serve_until_evicted(stream, slot));
             }
             Err(error) => {
@@ -95,7 +95,7 @@ struct Acceptor {
 }
 
 impl Acceptor {
-    async fn serve_until_evicted(self: Arc<Self>, stream: TcpStream, slot: Place) {
+    async fn serve_until_evicted(self: Arc<Self>, stream: TcpStream, slot: ConnectionPermit) {
         let slot = Arc::new(slot);
         let state = Arc::new(ConnectionState::new(&slot, Arc::clone(&self.shared.unauthenticated)));
         let evicted = async {
@@ -117,7 +117,7 @@ impl Acceptor {
     async fn serve_connection(
         self: Arc<Self>,
         stream: TcpStream,
-        slot: Arc<Place>,
+        slot: Arc<ConnectionPermit>,
         state: Arc<ConnectionState>,
     ) {
         let handshake = Box::pin(self.handshake(stream, &slot));
@@ -139,7 +139,7 @@ impl Acceptor {
     async fn handshake(
         &self,
         mut stream: TcpStream,
-        slot: &Place,
+        slot: &ConnectionPermit,
     ) -> io::Result<(TlsStream<TcpStream>, ClientInfo)> {
         let count = |error: &io::Error, source| {
             // Count only invalid handshakes: a load balancer's probe connects and sends nothing.
@@ -156,7 +156,7 @@ impl Acceptor {
         let stream = if self.shared.headroom() == Headroom::Enough {
             handshake.await
         } else {
-            slot.in_turns(handshake).await
+            slot.run_serialized(handshake).await
         };
         let stream = stream.inspect_err(|error| count(error, peer.source))?;
         let peer =

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
-use connection_limiter::Lobby;
+use connection_limiter::ConnectionLimiter;
 use tokio::sync::watch;
 
 use super::client::{ClientInfo, ProxyTrust};
@@ -42,7 +42,7 @@ pub(super) struct ListenerState {
     pub(super) proxies: ProxyTrust,
     pub(super) callers: Arc<dyn KnownCallers>,
     pub(super) unauthenticated: Arc<UnauthenticatedLimiter>,
-    pub(super) connections: Lobby,
+    pub(super) connections: ConnectionLimiter,
     pub(super) draining: watch::Sender<bool>,
     connections_max: usize,
     idle: IdleTimeouts,
@@ -57,7 +57,7 @@ impl ListenerState {
             },
             callers,
             unauthenticated: Arc::new(UnauthenticatedLimiter::new()),
-            connections: Lobby::new(options.connections_max),
+            connections: ConnectionLimiter::new(options.connections_max),
             draining: watch::Sender::new(false),
             connections_max: options.connections_max,
             idle: IdleTimeouts {
@@ -69,7 +69,7 @@ impl ListenerState {
     }
 
     pub(super) fn headroom(&self) -> Headroom {
-        match Headroom::new(self.connections.free(), self.connections_max) {
+        match Headroom::new(self.connections.available(), self.connections_max) {
             Headroom::Enough if self.unauthenticated.is_under_pressure() => Headroom::Little,
             headroom @ (Headroom::Enough | Headroom::Little | Headroom::None) => headroom,
         }

@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strangers_go_first() {
+    fn unauthenticated_connections_time_out_sooner() {
         let limits = IdleTimeouts {
             known: Duration::from_secs(620),
             others: Duration::from_secs(75),

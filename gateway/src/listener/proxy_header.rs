@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_told_only_where_a_whole_one_for_tcp_was_sent() {
+    fn only_a_complete_tcp_header_yields_an_address() {
         let mut reported = 0;
         for seed in 0..5_000 {
             let mut random = SeededRng(seed);

@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use connection_limiter::Place;
+use connection_limiter::ConnectionPermit;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::Instant;
 
@@ -33,7 +33,7 @@ pub enum RequestOutcome {
 pub(super) struct ConnectionState {
     /// The connection's slot in the connection limiter. It is weak, because requests can outlive
     /// their connection.
-    slot: Weak<Place>,
+    slot: Weak<ConnectionPermit>,
     /// Notified when the connection must stop accepting requests.
     pub(super) close_requested: Notify,
     /// The client certificate is about to expire, so the next response is the last.
@@ -65,7 +65,7 @@ pub(super) enum ReadPace {
 }
 
 impl ConnectionState {
-    pub(super) fn new(slot: &Arc<Place>, limiter: Arc<UnauthenticatedLimiter>) -> Self {
+    pub(super) fn new(slot: &Arc<ConnectionPermit>, limiter: Arc<UnauthenticatedLimiter>) -> Self {
         Self {
             slot: Arc::downgrade(slot),
             close_requested: Notify::new(),
@@ -134,7 +134,7 @@ impl ConnectionState {
             self.is_known.store(true, Relaxed);
             self.rejections.store(0, Relaxed);
             if let Some(slot) = self.slot.upgrade() {
-                slot.mark_known();
+                slot.mark_authenticated();
             }
         }
     }
@@ -193,14 +193,15 @@ impl Drop for UnauthenticatedPermit {
 
 #[cfg(test)]
 mod tests {
-    use connection_limiter::Lobby;
+    use connection_limiter::ConnectionLimiter;
 
     use super::*;
 
     #[tokio::test]
     async fn a_known_certificate_exempts_only_requests_that_use_it() {
-        let slot =
-            Arc::new(Lobby::new(1).enter(std::net::IpAddr::from([127, 0, 0, 1]).into()).await);
+        let slot = Arc::new(
+            ConnectionLimiter::new(1).admit(std::net::IpAddr::from([127, 0, 0, 1]).into()).await,
+        );
         let state = Arc::new(ConnectionState::new(&slot, Arc::new(UnauthenticatedLimiter::new())));
         let is_exempt = |token: Option<&[u8]>, has_certificate: bool| {
             let is_known = || token.is_none() && has_certificate;

@@ -119,7 +119,7 @@ mod tests {
     };
 
     #[tokio::test(start_paused = true)]
-    async fn limits_are_narrow_only_while_room_is_short() {
+    async fn limits_are_strict_only_under_pressure() {
         let limiter = UnauthenticatedLimiter::new();
         let all = |load| std::iter::from_fn(|| limiter.admit(load).ok()).collect::<Vec<_>>();
         let wide = RequestLoad { head_bytes: 30_000, concurrent_requests: 249, ..FIRST_REQUEST };

@@ -2,11 +2,11 @@
 
 use key_service::{AgreeItem, DecapsulateItem, DeriveItem, EncapsulateItem};
 use model_types::{Action, KeyName};
-use pipeline::{About, Error, Invocation};
+use pipeline::{Error, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
-use super::sealing::{Recipient, Used, for_recipient, perform_one};
+use super::sealing::{OperationResult, Recipient, for_recipient, perform_one};
 use crate::node::RequestKind;
 use crate::services::Services;
 
@@ -22,16 +22,16 @@ pub struct Agree {
 impl ServiceRequest for Agree {
     const ACTION: Action = Action::Agree;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
+    fn about(&self) -> RequestAttributes {
         for_recipient(&self.name, self.recipient.as_ref())
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_one(&services.keys, context, &self.name, &self.item, self.recipient.as_ref()).await
     }
@@ -49,16 +49,16 @@ pub struct Decapsulate {
 impl ServiceRequest for Decapsulate {
     const ACTION: Action = Action::Decapsulate;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
+    fn about(&self) -> RequestAttributes {
         for_recipient(&self.name, self.recipient.as_ref())
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_one(&services.keys, context, &self.name, &self.item, self.recipient.as_ref()).await
     }
@@ -76,16 +76,16 @@ pub struct Derive {
 impl ServiceRequest for Derive {
     const ACTION: Action = Action::Derive;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
+    fn about(&self) -> RequestAttributes {
         for_recipient(&self.name, self.recipient.as_ref())
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_one(&services.keys, context, &self.name, &self.item, self.recipient.as_ref()).await
     }
@@ -102,16 +102,16 @@ pub struct Encapsulate {
 impl ServiceRequest for Encapsulate {
     const ACTION: Action = Action::Encapsulate;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
+    fn about(&self) -> RequestAttributes {
         for_recipient(&self.name, self.recipient.as_ref())
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_one(&services.keys, context, &self.name, &EncapsulateItem, self.recipient.as_ref())
             .await

@@ -1,10 +1,10 @@
 //! Requests that manage audit sinks and witnesses, and prune the audit log.
 
-use access_service::Listed;
-use audit_service::Prune;
+use access_service::ListPage;
+use audit_service::PruneRequest;
 use audit_service::messages::{self, Sink, SinkTransport, Witness, WitnessConfig};
 use model_types::Action;
-use pipeline::{Changed, Error, Invocation, Page, Seen};
+use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
@@ -23,12 +23,12 @@ pub struct CreateSink {
 impl ServiceRequest for CreateSink {
     const ACTION: Action = Action::CreateSink;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<Sink>;
+    type Response = ChangeResponse<Sink>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.audit.create_sink(context, &self.new, &self.transport).await
     }
@@ -44,14 +44,14 @@ pub struct ListSinks {
 impl ServiceRequest for ListSinks {
     const ACTION: Action = Action::ListSinks;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<Sink>;
+    type Response = ListPage<Sink>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.audit.sinks(context, &self.page).await
+        services.audit.list_sinks(context, &self.page).await
     }
 }
 
@@ -65,14 +65,14 @@ pub struct ShowSink {
 impl ServiceRequest for ShowSink {
     const ACTION: Action = Action::ShowSink;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<Sink>;
+    type Response = ReadResponse<Sink>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.audit.sink(context, &self.id).await
+        services.audit.show_sink(context, &self.id).await
     }
 }
 
@@ -89,12 +89,12 @@ pub struct UpdateSink {
 impl ServiceRequest for UpdateSink {
     const ACTION: Action = Action::UpdateSink;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<Sink>;
+    type Response = ChangeResponse<Sink>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.audit.update_sink(context, &self.id, &self.patch, &self.transport).await
     }
@@ -110,12 +110,12 @@ pub struct DeleteSink {
 impl ServiceRequest for DeleteSink {
     const ACTION: Action = Action::DeleteSink;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.audit.delete_sink(context, &self.id).await
     }
@@ -129,14 +129,14 @@ pub struct ListWitnesses {}
 impl ServiceRequest for ListWitnesses {
     const ACTION: Action = Action::ListWitnesses;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<Vec<Witness>>;
+    type Response = ReadResponse<Vec<Witness>>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.audit.witnesses(context).await
+        services.audit.list_witnesses(context).await
     }
 }
 
@@ -150,12 +150,12 @@ pub struct UpdateWitnesses {
 impl ServiceRequest for UpdateWitnesses {
     const ACTION: Action = Action::UpdateWitnesses;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<Vec<Witness>>;
+    type Response = ChangeResponse<Vec<Witness>>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.audit.set_witnesses(context, &self.witnesses).await
     }
@@ -165,18 +165,18 @@ impl ServiceRequest for UpdateWitnesses {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct PruneAudit {
-    pub prune: Prune,
+    pub prune: PruneRequest,
 }
 
 impl ServiceRequest for PruneAudit {
     const ACTION: Action = Action::PruneAudit;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<u64>;
+    type Response = ChangeResponse<u64>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.audit.prune(context, &self.prune).await
     }

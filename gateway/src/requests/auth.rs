@@ -1,13 +1,13 @@
 //! Requests that log callers in and out, and revoke principals and credentials.
 
-use access_service::{Shown, messages};
+use access_service::{LoginRequest, messages};
 use model_types::Action;
-use pipeline::{Changed, Error, Invocation, Seen};
+use pipeline::{ChangeResponse, Error, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 use values::LoginMethod;
 
 use super::execute::ServiceRequest;
-use super::sealing::{self, Recipient, Secret};
+use super::sealing::{self, Recipient, SecretOutput};
 use crate::metadata::Credential;
 use crate::node::RequestKind;
 use crate::services::Services;
@@ -25,7 +25,7 @@ impl ServiceRequest for Authenticate {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.authenticate(context).await
     }
@@ -35,14 +35,14 @@ impl ServiceRequest for Authenticate {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Login {
-    pub shown: Shown,
+    pub shown: LoginRequest,
     pub recipient: Option<Recipient>,
 }
 
 impl ServiceRequest for Login {
     const ACTION: Action = Action::Login;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<(messages::Session, Secret)>;
+    type Response = ChangeResponse<(messages::Session, SecretOutput)>;
 
     fn login_credential(&self, connection: &Credential) -> Option<pipeline::Credential> {
         // The local state cannot screen a token that only the Kubernetes API server can verify.
@@ -53,7 +53,7 @@ impl ServiceRequest for Login {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
         sealing::seal_credential(
@@ -72,12 +72,12 @@ pub struct Logout {}
 impl ServiceRequest for Logout {
     const ACTION: Action = Action::Logout;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.log_out(context).await
     }
@@ -91,14 +91,14 @@ pub struct ShowSelf {}
 impl ServiceRequest for ShowSelf {
     const ACTION: Action = Action::ShowSelf;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<messages::Caller>;
+    type Response = ReadResponse<messages::Caller>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.caller(context).await
+        services.access.show_caller(context).await
     }
 }
 
@@ -112,12 +112,12 @@ pub struct RevokePrincipal {
 impl ServiceRequest for RevokePrincipal {
     const ACTION: Action = Action::RevokePrincipal;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.revoke_principal(context, &self.asked).await
     }
@@ -133,12 +133,12 @@ pub struct RefuseCredential {
 impl ServiceRequest for RefuseCredential {
     const ACTION: Action = Action::RefuseCredential;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.refuse_credential(context, &self.asked).await
     }

@@ -1,13 +1,13 @@
 //! Requests that read public keys and manage the certificates of keys.
 
-use access_service::Listed;
+use access_service::ListPage;
 use key_service::{CertificateItem, CsrItem, PublicVersion, StoredChain};
 use model_types::{Action, KeyName, Version};
-use pipeline::{About, Changed, Error, Invocation, Page, Seen};
+use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
-use super::sealing::{Used, perform_one, to_result};
+use super::sealing::{OperationResult, perform_one, to_result};
 use crate::node::RequestKind;
 use crate::services::Services;
 
@@ -22,16 +22,16 @@ pub struct ShowPublicKey {
 impl ServiceRequest for ShowPublicKey {
     const ACTION: Action = Action::ShowPublicKey;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<PublicVersion>;
+    type Response = ReadResponse<PublicVersion>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.keys.public_key(context, &self.name, self.version).await
     }
@@ -48,16 +48,16 @@ pub struct MakeCsr {
 impl ServiceRequest for MakeCsr {
     const ACTION: Action = Action::MakeCsr;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_one(&services.keys, context, &self.name, &self.item, None).await
     }
@@ -74,16 +74,16 @@ pub struct SignCertificate {
 impl ServiceRequest for SignCertificate {
     const ACTION: Action = Action::SignCertificate;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         to_result(
             services.keys.sign_certificate(context, &self.name, &self.item).await?,
@@ -104,16 +104,16 @@ pub struct StoreCertificate {
 impl ServiceRequest for StoreCertificate {
     const ACTION: Action = Action::StoreCertificate;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<StoredChain>;
+    type Response = ChangeResponse<StoredChain>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.keys.store_chain(context, &self.name, &self.pem).await
     }
@@ -130,17 +130,17 @@ pub struct ListCertificates {
 impl ServiceRequest for ListCertificates {
     const ACTION: Action = Action::ListCertificates;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<StoredChain>;
+    type Response = ListPage<StoredChain>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.chains(context, &self.name, &self.page).await
+        services.keys.list_chains(context, &self.name, &self.page).await
     }
 }

@@ -1,11 +1,11 @@
 //! Requests that manage the cluster's KEK, CA, operators, recovery kits and settings.
 
 use cluster_service::{
-    AuthorityView, ClusterSettings, ClusterSettingsPatch, Forbidding, KitView, OperatorsView,
+    AuthorityView, ClusterSettings, ClusterSettingsPatch, KitView, OperatorsView, TombstonePage,
 };
 use model::KekEpoch;
 use model_types::{Action, KitId, Span};
-use pipeline::{Changed, Error, Invocation, Page, Seen};
+use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 use trust::KitStatement;
 
@@ -21,12 +21,12 @@ pub struct RotateKek {}
 impl ServiceRequest for RotateKek {
     const ACTION: Action = Action::RotateKek;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<KekEpoch>;
+    type Response = ChangeResponse<KekEpoch>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.kek.rotate(context).await
     }
@@ -40,12 +40,12 @@ pub struct ShowCa {}
 impl ServiceRequest for ShowCa {
     const ACTION: Action = Action::ShowCa;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<AuthorityView>;
+    type Response = ReadResponse<AuthorityView>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.authorities.show(context).await
     }
@@ -61,12 +61,12 @@ pub struct RotateCa {
 impl ServiceRequest for RotateCa {
     const ACTION: Action = Action::RotateCa;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.authorities.rotate(context, self.after).await
     }
@@ -80,12 +80,12 @@ pub struct DropFormerCa {}
 impl ServiceRequest for DropFormerCa {
     const ACTION: Action = Action::DropFormerCa;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.authorities.drop_former(context).await
     }
@@ -99,12 +99,12 @@ pub struct ShowOperators {}
 impl ServiceRequest for ShowOperators {
     const ACTION: Action = Action::ShowOperators;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<OperatorsView>;
+    type Response = ReadResponse<OperatorsView>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.operators.show(context).await
     }
@@ -122,12 +122,12 @@ pub struct RotateOperators {
 impl ServiceRequest for RotateOperators {
     const ACTION: Action = Action::RotateOperators;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.operators.rotate(context, self.statement.clone(), &self.signatures).await
     }
@@ -141,12 +141,12 @@ pub struct ListRecoveryKits {}
 impl ServiceRequest for ListRecoveryKits {
     const ACTION: Action = Action::ListRecoveryKits;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<Vec<KitView>>;
+    type Response = ReadResponse<Vec<KitView>>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.kits.list(context).await
     }
@@ -164,12 +164,12 @@ pub struct PinRecoveryKit {
 impl ServiceRequest for PinRecoveryKit {
     const ACTION: Action = Action::PinRecoveryKit;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<KitStatement>;
+    type Response = ChangeResponse<KitStatement>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.kits.pin(context, self.statement.clone(), &self.signatures).await
     }
@@ -185,12 +185,12 @@ pub struct DropRecoveryKit {
 impl ServiceRequest for DropRecoveryKit {
     const ACTION: Action = Action::DropRecoveryKit;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<KitStatement>;
+    type Response = ChangeResponse<KitStatement>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.kits.unpin(context, self.id).await
     }
@@ -204,12 +204,12 @@ pub struct MakeSnapshot {}
 impl ServiceRequest for MakeSnapshot {
     const ACTION: Action = Action::MakeSnapshot;
     const KIND: RequestKind = RequestKind::Once;
-    type Response = Seen<u64>;
+    type Response = ReadResponse<u64>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.state.snapshot(context).await
     }
@@ -225,12 +225,12 @@ pub struct ListTombstones {
 impl ServiceRequest for ListTombstones {
     const ACTION: Action = Action::ListTombstones;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<Forbidding>;
+    type Response = ReadResponse<TombstonePage>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.state.tombstones(context, self.page.clone()).await
     }
@@ -244,12 +244,12 @@ pub struct ShowSettings {}
 impl ServiceRequest for ShowSettings {
     const ACTION: Action = Action::ShowSettings;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<ClusterSettings>;
+    type Response = ReadResponse<ClusterSettings>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.settings.show(context).await
     }
@@ -265,12 +265,12 @@ pub struct UpdateSettings {
 impl ServiceRequest for UpdateSettings {
     const ACTION: Action = Action::UpdateSettings;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<ClusterSettings>;
+    type Response = ChangeResponse<ClusterSettings>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.settings.patch(context, self.patch.clone()).await
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use key_service::NewKey;
-use model::{LifePatch, Traits};
+use model::{KeyTraits, LifecyclePatch};
 use model_types::{Algorithm, Export, KeyName};
 
 /// Describes a non-exportable key without rotation or limits. The default algorithm is AES-256-GCM.
@@ -16,8 +16,8 @@ pub fn default_key(name: KeyName, algorithm: Option<Algorithm>) -> NewKey {
         description: String::new(),
         labels: BTreeMap::new(),
         rotation_period: None,
-        traits: Traits { export: Export::None, ..Traits::default() },
+        traits: KeyTraits { export: Export::None, ..KeyTraits::default() },
         deletion_protection: false,
-        life: LifePatch::default(),
+        life: LifecyclePatch::default(),
     }
 }

@@ -2,13 +2,13 @@
 
 use key_service::{DecryptItem, EncryptItem, ReencryptItem};
 use model_types::{Action, Algorithm, KeyName, Version};
-use pipeline::{About, Error, Invocation};
+use pipeline::{Error, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
 use super::sealing::{
-    self, BatchResults, Recipient, Secret, Used, all_sealed, batch_errors, jobs, perform_batch,
-    to_batch_results,
+    self, BatchResults, OperationResult, Recipient, SecretOutput, all_sealed, batch_errors, jobs,
+    perform_batch, to_batch_results,
 };
 use crate::node::RequestKind;
 use crate::services::Services;
@@ -26,8 +26,8 @@ impl ServiceRequest for Encrypt {
     const KIND: RequestKind = RequestKind::Use;
     type Response = BatchResults;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
@@ -37,7 +37,7 @@ impl ServiceRequest for Encrypt {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
     }
@@ -57,8 +57,8 @@ impl ServiceRequest for Decrypt {
     const KIND: RequestKind = RequestKind::Use;
     type Response = BatchResults;
 
-    fn about(&self) -> About {
-        About::from(&self.name).sealed(all_sealed(self.items.len(), &self.recipients))
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name).sealed(all_sealed(self.items.len(), &self.recipients))
     }
 
     fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
@@ -68,7 +68,7 @@ impl ServiceRequest for Decrypt {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::decrypt(&services.keys, context, Some(&self.name), &self.items, &self.recipients)
             .await
@@ -88,8 +88,8 @@ impl ServiceRequest for DecryptAny {
     const KIND: RequestKind = RequestKind::Use;
     type Response = BatchResults;
 
-    fn about(&self) -> About {
-        About::default().sealed(all_sealed(self.items.len(), &self.recipients))
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::default().sealed(all_sealed(self.items.len(), &self.recipients))
     }
 
     fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
@@ -99,7 +99,7 @@ impl ServiceRequest for DecryptAny {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::decrypt(&services.keys, context, None, &self.items, &self.recipients).await
     }
@@ -118,8 +118,8 @@ impl ServiceRequest for Reencrypt {
     const KIND: RequestKind = RequestKind::Use;
     type Response = BatchResults;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
@@ -129,7 +129,7 @@ impl ServiceRequest for Reencrypt {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         to_batch_results(
             services.keys.reencrypt(context, &self.name, &self.items).await?,
@@ -153,16 +153,16 @@ pub struct MakeDataKey {
 impl ServiceRequest for MakeDataKey {
     const ACTION: Action = Action::MakeDataKey;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
-        About::from(&self.name).sealed(self.wrapped_only || self.recipient.is_some())
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name).sealed(self.wrapped_only || self.recipient.is_some())
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
         let made = services.keys.data_key(context, &self.name, self.bits, &self.aad).await?;
@@ -184,16 +184,16 @@ pub struct MakeDataKeyPair {
 impl ServiceRequest for MakeDataKeyPair {
     const ACTION: Action = Action::MakeDataKeyPair;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
-        About::from(&self.name).sealed(self.wrapped_only || self.recipient.is_some())
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name).sealed(self.wrapped_only || self.recipient.is_some())
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
         let made =
@@ -213,12 +213,12 @@ pub struct DrawRandom {
 impl ServiceRequest for DrawRandom {
     const ACTION: Action = Action::DrawRandom;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Secret;
+    type Response = SecretOutput;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
         let drawn = services.keys.random(context, self.bytes).await?;

@@ -1,7 +1,7 @@
 //! Runs a request against the services: retries it on conflicts, then writes its audit record.
 
 use model_types::Action;
-use pipeline::{About, ConflictRetry, Error, Invocation};
+use pipeline::{ConflictRetry, Error, RequestAttributes, RequestContext};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -17,8 +17,8 @@ pub trait ServiceRequest: DeserializeOwned + Serialize + Send + Sync {
     const KIND: RequestKind;
     type Response: DeserializeOwned + Serialize + Send;
 
-    fn about(&self) -> About {
-        About::default()
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::default()
     }
 
     fn login_credential(&self, _connection: &Credential) -> Option<pipeline::Credential> {
@@ -33,7 +33,7 @@ pub trait ServiceRequest: DeserializeOwned + Serialize + Send + Sync {
     fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> impl Future<Output = Result<Self::Response, Error>> + Send;
 }
 
@@ -42,7 +42,7 @@ impl<R: ServiceRequest> TypedRequest<Services> for R {
     const KIND: RequestKind = R::KIND;
     type Response = R::Response;
 
-    fn about(&self) -> About {
+    fn about(&self) -> RequestAttributes {
         ServiceRequest::about(self)
     }
 
@@ -58,7 +58,7 @@ impl<R: ServiceRequest> TypedRequest<Services> for R {
     fn serve<'a>(
         &'a self,
         services: &'a Services,
-        context: &'a mut Invocation,
+        context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, R::Response> {
         Box::pin(async move {
             let mut retries =
@@ -90,7 +90,7 @@ impl Retries {
     fn should_retry<'a>(
         &'a mut self,
         services: &'a Services,
-        context: &'a mut Invocation,
+        context: &'a mut RequestContext,
         error: &'a Error,
     ) -> ResponseFuture<'a, bool> {
         Box::pin(async move {
@@ -107,10 +107,10 @@ impl Retries {
 /// Writes the audit record of a response. Boxed, so that it is compiled once for all request types.
 fn record_response<'a>(
     services: &'a Services,
-    context: &'a mut Invocation,
+    context: &'a mut RequestContext,
     kind: RequestKind,
     error: Option<&'a Error>,
 ) -> ResponseFuture<'a, ()> {
-    let audit_kind = kind.nature(context.action);
+    let audit_kind = kind.audit_kind(context.action);
     Box::pin(services.recorder.record_response(context, audit_kind, error))
 }

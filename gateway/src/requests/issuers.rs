@@ -1,8 +1,8 @@
 //! Requests that manage the trusted issuers of JWTs and client certificates.
 
-use access_service::{Listed, messages};
+use access_service::{ListPage, messages};
 use model_types::{Action, Name};
-use pipeline::{Changed, Error, Invocation, Page, Seen};
+use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
@@ -22,12 +22,12 @@ pub struct PutIssuer {
 impl ServiceRequest for PutIssuer {
     const ACTION: Action = Action::PutIssuer;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<(messages::Issuer, bool)>;
+    type Response = ChangeResponse<(messages::Issuer, bool)>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.put_issuer(context, &self.name, &self.asked, &self.options).await
     }
@@ -43,14 +43,14 @@ pub struct ListIssuers {
 impl ServiceRequest for ListIssuers {
     const ACTION: Action = Action::ListIssuers;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<messages::Issuer>;
+    type Response = ListPage<messages::Issuer>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.issuers(context, &self.page).await
+        services.access.list_issuers(context, &self.page).await
     }
 }
 
@@ -64,14 +64,14 @@ pub struct ShowIssuer {
 impl ServiceRequest for ShowIssuer {
     const ACTION: Action = Action::ShowIssuer;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<messages::Issuer>;
+    type Response = ReadResponse<messages::Issuer>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.issuer(context, &self.name).await
+        services.access.show_issuer(context, &self.name).await
     }
 }
 
@@ -86,12 +86,12 @@ pub struct CheckIssuer {
 impl ServiceRequest for CheckIssuer {
     const ACTION: Action = Action::CheckIssuer;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<messages::CredentialCheck>;
+    type Response = ReadResponse<messages::CredentialCheck>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.check_credential(context, &self.name, &self.credential).await
     }
@@ -107,12 +107,12 @@ pub struct RefreshIssuer {
 impl ServiceRequest for RefreshIssuer {
     const ACTION: Action = Action::RefreshIssuer;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<messages::Issuer>;
+    type Response = ChangeResponse<messages::Issuer>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.refresh_issuer(context, &self.name).await
     }
@@ -128,12 +128,12 @@ pub struct DeleteIssuer {
 impl ServiceRequest for DeleteIssuer {
     const ACTION: Action = Action::DeleteIssuer;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.delete_issuer(context, &self.name).await
     }

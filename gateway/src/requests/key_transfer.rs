@@ -1,12 +1,12 @@
 //! Requests that wrap, import, export, back up and restore key material.
 
-use key_service::{ExportItem, ImportItem, ImportParameters, SeenKey, UnwrapItem, WrapItem};
+use key_service::{ExportItem, ImportItem, ImportParameters, KeyDetails, UnwrapItem, WrapItem};
 use model_types::{Action, KeyName, Scheme};
-use pipeline::{About, Changed, Error, Invocation, Seen};
+use pipeline::{ChangeResponse, Error, ReadResponse, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
-use super::sealing::{self, Recipient, Used, for_recipient, perform_one, to_result};
+use super::sealing::{self, OperationResult, Recipient, for_recipient, perform_one, to_result};
 use crate::node::RequestKind;
 use crate::services::Services;
 
@@ -22,16 +22,16 @@ pub struct Unwrap {
 impl ServiceRequest for Unwrap {
     const ACTION: Action = Action::Unwrap;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
+    fn about(&self) -> RequestAttributes {
         for_recipient(&self.name, self.recipient.as_ref())
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_one(&services.keys, context, &self.name, &self.item, self.recipient.as_ref()).await
     }
@@ -48,16 +48,16 @@ pub struct Wrap {
 impl ServiceRequest for Wrap {
     const ACTION: Action = Action::Wrap;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_one(&services.keys, context, &self.name, &self.item, None).await
     }
@@ -74,16 +74,16 @@ pub struct MakeImportParameters {
 impl ServiceRequest for MakeImportParameters {
     const ACTION: Action = Action::MakeImportParameters;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<ImportParameters>;
+    type Response = ChangeResponse<ImportParameters>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.keys.import_parameters(context, &self.name, self.scheme).await
     }
@@ -100,16 +100,16 @@ pub struct ImportKey {
 impl ServiceRequest for ImportKey {
     const ACTION: Action = Action::ImportKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.keys.import(context, &self.name, &self.item).await
     }
@@ -128,16 +128,16 @@ pub struct ExportKey {
 impl ServiceRequest for ExportKey {
     const ACTION: Action = Action::ExportKey;
     const KIND: RequestKind = RequestKind::Use;
-    type Response = Used;
+    type Response = OperationResult;
 
-    fn about(&self) -> About {
-        About::from(&self.name).sealed(self.recipient.is_some() || self.under.is_some())
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name).sealed(self.recipient.is_some() || self.under.is_some())
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
         let exported = services
@@ -161,14 +161,14 @@ impl ServiceRequest for BackUpKey {
     const KIND: RequestKind = RequestKind::Use;
     type Response = Vec<u8>;
 
-    fn about(&self) -> About {
-        About::from(&self.name).sealed(true)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name).sealed(true)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
         services
@@ -189,12 +189,12 @@ pub struct RestoreKey {
 impl ServiceRequest for RestoreKey {
     const ACTION: Action = Action::RestoreKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.keys.restore(context, &self.backup, self.name.as_ref()).await
     }
@@ -208,12 +208,12 @@ pub struct ShowBackupRecipient {}
 impl ServiceRequest for ShowBackupRecipient {
     const ACTION: Action = Action::ShowBackupRecipient;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<Vec<u8>>;
+    type Response = ReadResponse<Vec<u8>>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.keys.backup_recipient(context).await
     }

@@ -1,10 +1,10 @@
 //! Requests that create, read and change keys.
 
-use access_service::Listed;
-use key_service::{KeyFilter, NewKey, Report, SeenKey};
-use model::{KeyPatch, LifePatch, Step};
+use access_service::ListPage;
+use key_service::{CompromiseReport, KeyDetails, KeyFilter, NewKey};
+use model::{KeyPatch, LifecyclePatch, LifecycleStep};
 use model_types::{Action, KeyName, Span, Version};
-use pipeline::{About, Changed, Error, Invocation, Page, Seen};
+use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::attributes::creation_attributes;
@@ -22,16 +22,16 @@ pub struct CreateKey {
 impl ServiceRequest for CreateKey {
     const ACTION: Action = Action::CreateKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
+    fn about(&self) -> RequestAttributes {
         creation_attributes(&self.new)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.keys.create_key(context, &self.new).await
     }
@@ -48,14 +48,14 @@ pub struct ListKeys {
 impl ServiceRequest for ListKeys {
     const ACTION: Action = Action::ListKeys;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<SeenKey>;
+    type Response = ListPage<KeyDetails>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.keys(context, &self.filter, &self.page).await
+        services.keys.list_keys(context, &self.filter, &self.page).await
     }
 }
 
@@ -69,16 +69,16 @@ pub struct ShowKey {
 impl ServiceRequest for ShowKey {
     const ACTION: Action = Action::ShowKey;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<SeenKey>;
+    type Response = ReadResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         let remains = |key| async move { services.cluster.overview.remains(&key).await };
         services.keys.show_key(context, &self.name, remains).await
@@ -92,7 +92,7 @@ impl ServiceRequest for ShowKey {
 pub struct UpdateKey {
     pub name: KeyName,
     pub patch: KeyPatch,
-    pub life: LifePatch,
+    pub life: LifecyclePatch,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accept_exposure: Option<String>,
 }
@@ -100,16 +100,16 @@ pub struct UpdateKey {
 impl ServiceRequest for UpdateKey {
     const ACTION: Action = Action::UpdateKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         match &self.accept_exposure {
             Some(reason) => services.keys.accept_exposure(context, &self.name, reason).await,
@@ -130,16 +130,16 @@ pub struct RotateKey {
 impl ServiceRequest for RotateKey {
     const ACTION: Action = Action::RotateKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         let keys = &services.keys;
         if self.stage {
@@ -161,16 +161,16 @@ pub struct SetPrimary {
 impl ServiceRequest for SetPrimary {
     const ACTION: Action = Action::SetPrimary;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.keys.set_primary(context, &self.name, self.version).await
     }
@@ -186,18 +186,18 @@ pub struct ActivateKey {
 impl ServiceRequest for ActivateKey {
     const ACTION: Action = Action::ActivateKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_key(context, &self.name, Step::Activate).await
+        services.keys.transition_key(context, &self.name, LifecycleStep::Activate).await
     }
 }
 
@@ -211,18 +211,18 @@ pub struct SuspendKey {
 impl ServiceRequest for SuspendKey {
     const ACTION: Action = Action::SuspendKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_key(context, &self.name, Step::Suspend).await
+        services.keys.transition_key(context, &self.name, LifecycleStep::Suspend).await
     }
 }
 
@@ -236,18 +236,18 @@ pub struct DisableKey {
 impl ServiceRequest for DisableKey {
     const ACTION: Action = Action::DisableKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_key(context, &self.name, Step::Disable).await
+        services.keys.transition_key(context, &self.name, LifecycleStep::Disable).await
     }
 }
 
@@ -261,18 +261,18 @@ pub struct EnableKey {
 impl ServiceRequest for EnableKey {
     const ACTION: Action = Action::EnableKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_key(context, &self.name, Step::Enable).await
+        services.keys.transition_key(context, &self.name, LifecycleStep::Enable).await
     }
 }
 
@@ -286,18 +286,18 @@ pub struct DeactivateKey {
 impl ServiceRequest for DeactivateKey {
     const ACTION: Action = Action::DeactivateKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_key(context, &self.name, Step::Deactivate).await
+        services.keys.transition_key(context, &self.name, LifecycleStep::Deactivate).await
     }
 }
 
@@ -311,18 +311,18 @@ pub struct CancelKeyDestruction {
 impl ServiceRequest for CancelKeyDestruction {
     const ACTION: Action = Action::CancelKeyDestruction;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_key(context, &self.name, Step::CancelDestruction).await
+        services.keys.transition_key(context, &self.name, LifecycleStep::CancelDestruction).await
     }
 }
 
@@ -331,24 +331,24 @@ impl ServiceRequest for CancelKeyDestruction {
 #[serde(deny_unknown_fields)]
 pub struct CompromiseKey {
     pub name: KeyName,
-    pub report: Report,
+    pub report: CompromiseReport,
 }
 
 impl ServiceRequest for CompromiseKey {
     const ACTION: Action = Action::CompromiseKey;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_key(context, &self.name, self.report.step()).await
+        services.keys.transition_key(context, &self.name, self.report.step()).await
     }
 }
 
@@ -364,16 +364,16 @@ pub struct ScheduleKeyDestruction {
 impl ServiceRequest for ScheduleKeyDestruction {
     const ACTION: Action = Action::ScheduleKeyDestruction;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenKey>;
+    type Response = ChangeResponse<KeyDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.keys.schedule_key_destruction(context, &self.name, self.after, self.force).await
     }

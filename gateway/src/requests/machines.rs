@@ -1,12 +1,14 @@
 //! Requests that manage machine identities and their secrets.
 
-use access_service::{Listed, messages};
+use access_service::{ListPage, messages};
 use model_types::{Action, Name, TokenId};
-use pipeline::{About, Changed, Error, Invocation, Page, Place, Seen};
+use pipeline::{
+    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
+};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
-use super::sealing::{self, Recipient, Secret};
+use super::sealing::{self, Recipient, SecretOutput};
 use crate::node::RequestKind;
 use crate::services::Services;
 
@@ -20,16 +22,16 @@ pub struct CreateMachine {
 impl ServiceRequest for CreateMachine {
     const ACTION: Action = Action::CreateMachine;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<messages::Machine>;
+    type Response = ChangeResponse<messages::Machine>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.create_machine(context, &self.new).await
     }
@@ -45,18 +47,18 @@ pub struct ListMachines {
 impl ServiceRequest for ListMachines {
     const ACTION: Action = Action::ListMachines;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<messages::Machine>;
+    type Response = ListPage<messages::Machine>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.machines(context, &self.page).await
+        services.access.list_machines(context, &self.page).await
     }
 }
 
@@ -70,18 +72,18 @@ pub struct ShowMachine {
 impl ServiceRequest for ShowMachine {
     const ACTION: Action = Action::ShowMachine;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<messages::Machine>;
+    type Response = ReadResponse<messages::Machine>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.machine(context, &self.name).await
+        services.access.show_machine(context, &self.name).await
     }
 }
 
@@ -95,16 +97,16 @@ pub struct RevokeMachine {
 impl ServiceRequest for RevokeMachine {
     const ACTION: Action = Action::RevokeMachine;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.revoke_machine(context, &self.name).await
     }
@@ -122,16 +124,16 @@ pub struct CreateMachineSecret {
 impl ServiceRequest for CreateMachineSecret {
     const ACTION: Action = Action::CreateMachineSecret;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<(TokenId, Secret)>;
+    type Response = ChangeResponse<(TokenId, SecretOutput)>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
         let made = services.access.create_secret(context, &self.name, &self.new).await?;
@@ -150,16 +152,16 @@ pub struct RevokeMachineSecret {
 impl ServiceRequest for RevokeMachineSecret {
     const ACTION: Action = Action::RevokeMachineSecret;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.revoke_secret(context, &self.name, self.id).await
     }

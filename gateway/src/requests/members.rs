@@ -1,10 +1,10 @@
 //! Requests that manage cluster membership and leadership.
 
-use access_service::Listed;
+use access_service::ListPage;
 use cluster_service::{ClusterStatus, ExposedVersion, NewJoinToken};
 use model::{Enrolment, Join, JoinToken, Member};
 use model_types::{Action, NodeId, TokenId};
-use pipeline::{Changed, Error, Invocation, Page, Seen};
+use pipeline::{ChangeResponse, Error, Page, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -20,15 +20,15 @@ pub struct ShowCluster {}
 impl ServiceRequest for ShowCluster {
     const ACTION: Action = Action::ShowCluster;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<ClusterStatus>;
+    type Response = ReadResponse<ClusterStatus>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        let Seen { value, index } = services.cluster.overview.show(context).await?;
-        Ok(Seen { value: ClusterStatus { audit: services.audit.copies(), ..value }, index })
+        let ReadResponse { value, index } = services.cluster.overview.show(context).await?;
+        Ok(ReadResponse { value: ClusterStatus { audit: services.audit.copies(), ..value }, index })
     }
 }
 
@@ -42,12 +42,12 @@ pub struct CreateJoinToken {
 impl ServiceRequest for CreateJoinToken {
     const ACTION: Action = Action::CreateJoinToken;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<(JoinToken, Zeroizing<String>)>;
+    type Response = ChangeResponse<(JoinToken, Zeroizing<String>)>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.join_tokens.create(context, self.new.clone()).await
     }
@@ -61,12 +61,12 @@ pub struct ListJoinTokens {}
 impl ServiceRequest for ListJoinTokens {
     const ACTION: Action = Action::ListJoinTokens;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<Vec<(JoinToken, bool)>>;
+    type Response = ReadResponse<Vec<(JoinToken, bool)>>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.join_tokens.list(context).await
     }
@@ -82,12 +82,12 @@ pub struct RevokeJoinToken {
 impl ServiceRequest for RevokeJoinToken {
     const ACTION: Action = Action::RevokeJoinToken;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.join_tokens.revoke(context, self.id).await
     }
@@ -106,12 +106,12 @@ pub struct GrantJoins {
 impl ServiceRequest for GrantJoins {
     const ACTION: Action = Action::GrantJoins;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         let tokens = &services.cluster.join_tokens;
         tokens.grant(context, self.token, self.statement.clone(), &self.signatures).await
@@ -126,12 +126,12 @@ pub struct ListJoins {}
 impl ServiceRequest for ListJoins {
     const ACTION: Action = Action::ListJoins;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<Vec<(Join, Option<Enrolment>)>>;
+    type Response = ReadResponse<Vec<(Join, Option<Enrolment>)>>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.approvals.list(context).await
     }
@@ -150,12 +150,12 @@ pub struct ApproveJoin {
 impl ServiceRequest for ApproveJoin {
     const ACTION: Action = Action::ApproveJoin;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<Member>;
+    type Response = ChangeResponse<Member>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         let approvals = &services.cluster.approvals;
         approvals.approve(context, self.node, self.statement.clone(), &self.signatures).await
@@ -174,16 +174,16 @@ pub struct RemoveNode {
 impl ServiceRequest for RemoveNode {
     const ACTION: Action = Action::RemoveNode;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<Member>;
+    type Response = ChangeResponse<Member>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         let members = &services.cluster.members;
         if !self.force {
-            services.audit.check_spared(context, self.node).await?;
+            services.audit.check_removable(context, self.node).await?;
         }
         if self.lost {
             members.evict_lost(context, self.node, self.force).await
@@ -204,12 +204,12 @@ pub struct ListExposedVersions {
 impl ServiceRequest for ListExposedVersions {
     const ACTION: Action = Action::ListExposedVersions;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<ExposedVersion>;
+    type Response = ListPage<ExposedVersion>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.exposures.versions(context, self.node, self.page.clone()).await
     }
@@ -225,12 +225,12 @@ pub struct CordonNode {
 impl ServiceRequest for CordonNode {
     const ACTION: Action = Action::CordonNode;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<Member>;
+    type Response = ChangeResponse<Member>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.members.cordon(context, self.node).await
     }
@@ -246,12 +246,12 @@ pub struct UncordonNode {
 impl ServiceRequest for UncordonNode {
     const ACTION: Action = Action::UncordonNode;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<Member>;
+    type Response = ChangeResponse<Member>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.members.uncordon(context, self.node).await
     }
@@ -267,12 +267,12 @@ pub struct TransferLeader {
 impl ServiceRequest for TransferLeader {
     const ACTION: Action = Action::TransferLeader;
     const KIND: RequestKind = RequestKind::Once;
-    type Response = Seen<NodeId>;
+    type Response = ReadResponse<NodeId>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.cluster.leadership.transfer(context, self.to).await
     }

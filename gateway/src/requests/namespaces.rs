@@ -1,8 +1,10 @@
 //! Requests that manage namespaces. The request metadata names the namespace to read or change.
 
-use access_service::{Listed, messages};
+use access_service::{ListPage, messages};
 use model_types::Action;
-use pipeline::{About, Changed, Error, Invocation, Page, Place, Seen};
+use pipeline::{
+    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
+};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
@@ -19,12 +21,12 @@ pub struct CreateNamespace {
 impl ServiceRequest for CreateNamespace {
     const ACTION: Action = Action::CreateNamespace;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<messages::Namespace>;
+    type Response = ChangeResponse<messages::Namespace>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.create_namespace(context, &self.new).await
     }
@@ -40,14 +42,14 @@ pub struct ListNamespaces {
 impl ServiceRequest for ListNamespaces {
     const ACTION: Action = Action::ListNamespaces;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<messages::Namespace>;
+    type Response = ListPage<messages::Namespace>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.namespaces(context, &self.page).await
+        services.access.list_namespaces(context, &self.page).await
     }
 }
 
@@ -59,18 +61,18 @@ pub struct ShowNamespace {}
 impl ServiceRequest for ShowNamespace {
     const ACTION: Action = Action::ShowNamespace;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<messages::Namespace>;
+    type Response = ReadResponse<messages::Namespace>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.namespace(context).await
+        services.access.show_namespace(context).await
     }
 }
 
@@ -84,16 +86,16 @@ pub struct UpdateNamespace {
 impl ServiceRequest for UpdateNamespace {
     const ACTION: Action = Action::UpdateNamespace;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<messages::Namespace>;
+    type Response = ChangeResponse<messages::Namespace>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.update_namespace(context, &self.patch).await
     }
@@ -107,16 +109,16 @@ pub struct FreezeNamespace {}
 impl ServiceRequest for FreezeNamespace {
     const ACTION: Action = Action::FreezeNamespace;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<messages::Namespace>;
+    type Response = ChangeResponse<messages::Namespace>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.freeze_namespace(context, true).await
     }
@@ -130,12 +132,12 @@ pub struct ThawNamespace {}
 impl ServiceRequest for ThawNamespace {
     const ACTION: Action = Action::ThawNamespace;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<messages::Namespace>;
+    type Response = ChangeResponse<messages::Namespace>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.freeze_namespace(context, false).await
     }
@@ -149,12 +151,12 @@ pub struct DeleteNamespace {}
 impl ServiceRequest for DeleteNamespace {
     const ACTION: Action = Action::DeleteNamespace;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.delete_namespace(context).await
     }

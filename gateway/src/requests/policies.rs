@@ -1,8 +1,10 @@
 //! Requests that manage role bindings and Cedar policies, and explain access decisions.
 
-use access_service::{Access, Listed, messages};
+use access_service::{AccessService, ListPage, messages};
 use model_types::{Action, BindingId, Name, TokenRole};
-use pipeline::{About, Changed, Error, Invocation, Page, Place, Seen};
+use pipeline::{
+    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
+};
 use serde::{Deserialize, Serialize};
 
 use super::attributes::grant_attributes;
@@ -14,23 +16,23 @@ use crate::services::Services;
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct CreateBinding {
-    pub place: Place,
+    pub place: RequestTarget,
     pub new: messages::CreateBinding,
 }
 
 impl ServiceRequest for CreateBinding {
     const ACTION: Action = Action::CreateBinding;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<messages::Binding>;
+    type Response = ChangeResponse<messages::Binding>;
 
-    fn about(&self) -> About {
+    fn about(&self) -> RequestAttributes {
         grant_attributes(self.place.clone(), &[self.new.role])
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.create_binding(context, &self.new).await
     }
@@ -40,7 +42,7 @@ impl ServiceRequest for CreateBinding {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListBindings {
-    pub place: Place,
+    pub place: RequestTarget,
     pub subject: Option<String>,
     pub role: Option<TokenRole>,
     pub page: Page,
@@ -49,18 +51,21 @@ pub struct ListBindings {
 impl ServiceRequest for ListBindings {
     const ACTION: Action = Action::ListBindings;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<messages::Binding>;
+    type Response = ListPage<messages::Binding>;
 
-    fn about(&self) -> About {
-        About::from(&self.place)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.place)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.bindings(context, (self.subject.as_deref(), self.role), &self.page).await
+        services
+            .access
+            .list_bindings(context, (self.subject.as_deref(), self.role), &self.page)
+            .await
     }
 }
 
@@ -68,23 +73,23 @@ impl ServiceRequest for ListBindings {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeleteBinding {
-    pub place: Place,
+    pub place: RequestTarget,
     pub id: BindingId,
 }
 
 impl ServiceRequest for DeleteBinding {
     const ACTION: Action = Action::DeleteBinding;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
-    fn about(&self) -> About {
-        About::from(&self.place)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.place)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.delete_binding(context, self.id).await
     }
@@ -94,7 +99,7 @@ impl ServiceRequest for DeleteBinding {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct PutPolicy {
-    pub place: Place,
+    pub place: RequestTarget,
     pub id: Name,
     pub new: messages::PutPolicy,
 }
@@ -102,16 +107,16 @@ pub struct PutPolicy {
 impl ServiceRequest for PutPolicy {
     const ACTION: Action = Action::PutPolicy;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<(messages::Policy, bool)>;
+    type Response = ChangeResponse<(messages::Policy, bool)>;
 
-    fn about(&self) -> About {
-        About::from(&self.place)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.place)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.put_policy(context, &self.id, &self.new).await
     }
@@ -121,25 +126,25 @@ impl ServiceRequest for PutPolicy {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListPolicies {
-    pub place: Place,
+    pub place: RequestTarget,
     pub page: Page,
 }
 
 impl ServiceRequest for ListPolicies {
     const ACTION: Action = Action::ListPolicies;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<messages::Policy>;
+    type Response = ListPage<messages::Policy>;
 
-    fn about(&self) -> About {
-        About::from(&self.place)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.place)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.policies(context, &self.page).await
+        services.access.list_policies(context, &self.page).await
     }
 }
 
@@ -147,25 +152,25 @@ impl ServiceRequest for ListPolicies {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ShowPolicy {
-    pub place: Place,
+    pub place: RequestTarget,
     pub id: Name,
 }
 
 impl ServiceRequest for ShowPolicy {
     const ACTION: Action = Action::ShowPolicy;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<messages::Policy>;
+    type Response = ReadResponse<messages::Policy>;
 
-    fn about(&self) -> About {
-        About::from(&self.place)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.place)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.policy(context, &self.id).await
+        services.access.show_policy(context, &self.id).await
     }
 }
 
@@ -173,23 +178,23 @@ impl ServiceRequest for ShowPolicy {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeletePolicy {
-    pub place: Place,
+    pub place: RequestTarget,
     pub id: Name,
 }
 
 impl ServiceRequest for DeletePolicy {
     const ACTION: Action = Action::DeletePolicy;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
-    fn about(&self) -> About {
-        About::from(&self.place)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.place)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.delete_policy(context, &self.id).await
     }
@@ -208,7 +213,7 @@ impl ServiceRequest for ShowPolicySchema {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.policy_schema(context).await
     }
@@ -218,28 +223,28 @@ impl ServiceRequest for ShowPolicySchema {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct TestPolicy {
-    pub place: Place,
+    pub place: RequestTarget,
     pub asked: messages::TestPolicy,
 }
 
 impl ServiceRequest for TestPolicy {
     const ACTION: Action = Action::TestPolicy;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<messages::PolicyTest>;
+    type Response = ReadResponse<messages::PolicyTest>;
 
-    fn about(&self) -> About {
-        About::from(&self.place)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.place)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services
             .access
             .test_policies(context, &self.asked, |permit, newest| {
-                services.audit.recorded(permit, newest, Access::is_call)
+                services.audit.recent_entries(permit, newest, AccessService::is_replayable)
             })
             .await
     }
@@ -249,23 +254,23 @@ impl ServiceRequest for TestPolicy {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Explain {
-    pub place: Place,
+    pub place: RequestTarget,
     pub asked: Box<messages::Explain>,
 }
 
 impl ServiceRequest for Explain {
     const ACTION: Action = Action::Explain;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<messages::Explanation>;
+    type Response = ReadResponse<messages::Explanation>;
 
-    fn about(&self) -> About {
-        About::from(&self.place)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.place)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.explain(context, &self.asked).await
     }
@@ -275,23 +280,23 @@ impl ServiceRequest for Explain {
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct WhoCan {
-    pub place: Place,
+    pub place: RequestTarget,
     pub asked: Box<messages::WhoCan>,
 }
 
 impl ServiceRequest for WhoCan {
     const ACTION: Action = Action::WhoCan;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<messages::Permitted>;
+    type Response = ReadResponse<messages::Permitted>;
 
-    fn about(&self) -> About {
-        About::from(&self.place)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.place)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.who_can(context, &self.asked).await
     }

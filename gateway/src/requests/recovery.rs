@@ -1,7 +1,7 @@
 //! The request with which the operators regain access after all admin credentials are lost.
 
 use model_types::{Action, Span, TokenId};
-use pipeline::{Consent, Invocation};
+use pipeline::{OperatorConsent, RequestContext};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -13,7 +13,7 @@ use crate::services::Services;
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RecoverAccess {
-    pub(crate) consent: Consent,
+    pub(crate) consent: OperatorConsent,
     pub(crate) ttl: Span,
 }
 
@@ -25,7 +25,7 @@ impl TypedRequest<Services> for RecoverAccess {
     fn serve<'a>(
         &'a self,
         node: &'a Services,
-        context: &'a mut Invocation,
+        context: &'a mut RequestContext,
     ) -> ResponseFuture<'a, Self::Response> {
         Box::pin(node.access.recover(context, &self.consent, self.ttl))
     }

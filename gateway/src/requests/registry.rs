@@ -1,7 +1,7 @@
 //! Maps each action to its request type. An action that is missing here fails to compile.
 
 use model_types::Action;
-use pipeline::Invocation;
+use pipeline::RequestContext;
 
 use super::recovery::RecoverAccess;
 #[allow(clippy::wildcard_imports, reason = "the list below names every request")]
@@ -26,7 +26,7 @@ macro_rules! registry {
         pub(crate) fn serve<'a>(
             node: &'a Services,
             body: Decoder<'a>,
-            context: Invocation,
+            context: RequestContext,
         ) -> EncodedFuture<'a> {
             match context.action {
                 $(Action::$public)|* | $(Action::$local)|* => Box::pin(async { None }),

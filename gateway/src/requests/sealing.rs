@@ -3,9 +3,9 @@
 
 use crypto::SecretBytes;
 use crypto::seal::{recipient_algorithm, seal};
-use key_service::{Job, Keys, Output, Performed};
+use key_service::{KeyService, OperationItem, OperationOutput, VersionedOutput};
 use model_types::{KeyName, Scheme, Version, sealing_info};
-use pipeline::{About, Changed, Error, Invocation};
+use pipeline::{ChangeResponse, Error, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -19,17 +19,17 @@ pub struct Recipient {
 
 /// A secret in a response, in plaintext or sealed to a recipient.
 #[derive(Debug, Deserialize, Serialize)]
-pub enum Secret {
+pub enum SecretOutput {
     Plain(#[serde(with = "crypto::between_members")] SecretBytes),
     Sealed(Vec<u8>),
 }
 
-/// The result of one cryptographic operation. [`Output`] describes which fields each operation
+/// The result of one cryptographic operation. [`OperationOutput`] describes which fields each operation
 /// sets.
 #[derive(Debug, Deserialize, Serialize)]
-pub struct Used {
+pub struct OperationResult {
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub secret: Option<Secret>,
+    pub secret: Option<SecretOutput>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bytes: Vec<u8>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -45,7 +45,7 @@ pub struct Used {
     pub version: Version,
 }
 
-pub(crate) type BatchResults = Vec<Result<Used, Error>>;
+pub(crate) type BatchResults = Vec<Result<OperationResult, Error>>;
 
 pub(crate) fn batch_errors(results: &mut BatchResults) -> Vec<&mut Error> {
     results.iter_mut().filter_map(|result| result.as_mut().err()).collect()
@@ -58,7 +58,10 @@ impl Recipient {
 }
 
 /// Validates the recipient's public key, before the operation runs and counts against usage limits.
-pub(crate) fn check_recipient(keys: &Keys, recipient: Option<&Recipient>) -> Result<(), Error> {
+pub(crate) fn check_recipient(
+    keys: &KeyService,
+    recipient: Option<&Recipient>,
+) -> Result<(), Error> {
     check_drafts(keys, recipient)?;
     recipient.map_or(Ok(()), |it| seal(&it.public, &[], &[]).map(drop).map_err(|_| invalid()))
 }
@@ -68,7 +71,7 @@ fn invalid() -> Error {
 }
 
 fn check_drafts<'r>(
-    keys: &Keys,
+    keys: &KeyService,
     recipients: impl IntoIterator<Item = &'r Recipient>,
 ) -> Result<(), Error> {
     let mut algorithms =
@@ -79,29 +82,29 @@ fn check_drafts<'r>(
 pub(crate) fn seal_secret(
     secret: SecretBytes,
     recipient: Option<&Recipient>,
-    context: &Invocation,
+    context: &RequestContext,
     (key, version): (&str, Version),
-) -> Result<Secret, Error> {
-    let Some(recipient) = recipient else { return Ok(Secret::Plain(secret)) };
+) -> Result<SecretOutput, Error> {
+    let Some(recipient) = recipient else { return Ok(SecretOutput::Plain(secret)) };
     let info = sealing_info(&context.request_id, key, version.0, &recipient.aad_digest);
     let sealed = secret.expose(|secret| seal(&recipient.public, &info, secret));
-    sealed.map(Secret::Sealed).map_err(|_| invalid())
+    sealed.map(SecretOutput::Sealed).map_err(|_| invalid())
 }
 
 /// Seals a newly issued token or machine secret, if there is a recipient.
 pub(crate) fn seal_credential<T>(
-    made: Changed<(T, Zeroizing<String>)>,
+    made: ChangeResponse<(T, Zeroizing<String>)>,
     recipient: Option<&Recipient>,
-    context: &Invocation,
-) -> Result<Changed<(T, Secret)>, Error> {
+    context: &RequestContext,
+) -> Result<ChangeResponse<(T, SecretOutput)>, Error> {
     made.try_map(|(value, text)| {
         let text = SecretBytes::from_zeroizing(text.as_bytes().to_vec().into());
         Ok((value, seal_secret(text, recipient, context, ("", Version(0)))?))
     })
 }
 
-pub(crate) fn for_recipient(name: &KeyName, recipient: Option<&Recipient>) -> About {
-    About::from(name).sealed(recipient.is_some())
+pub(crate) fn for_recipient(name: &KeyName, recipient: Option<&Recipient>) -> RequestAttributes {
+    RequestAttributes::from(name).sealed(recipient.is_some())
 }
 
 pub(crate) fn all_sealed(items: usize, recipients: &[Option<Recipient>]) -> bool {
@@ -109,21 +112,30 @@ pub(crate) fn all_sealed(items: usize, recipients: &[Option<Recipient>]) -> bool
 }
 
 pub(crate) fn to_result(
-    Performed { output, key, version, is_compromised }: Performed,
+    VersionedOutput { output, key, version, is_compromised }: VersionedOutput,
     recipient: Option<&Recipient>,
-    context: &Invocation,
-) -> Result<Used, Error> {
-    let Output { secret: plain, bytes, public_key, scheme, is_invalid } = output;
+    context: &RequestContext,
+) -> Result<OperationResult, Error> {
+    let OperationOutput { secret: plain, bytes, public_key, scheme, is_invalid } = output;
     let secret =
         plain.map(|it| seal_secret(it, recipient, context, (&key, version))).transpose()?;
-    Ok(Used { secret, bytes, public_key, scheme, is_invalid, is_compromised, key, version })
+    Ok(OperationResult {
+        secret,
+        bytes,
+        public_key,
+        scheme,
+        is_invalid,
+        is_compromised,
+        key,
+        version,
+    })
 }
 
 /// Converts the results of a batch, sealing each secret to the recipient at the same position.
 pub(crate) fn to_batch_results(
-    results: Vec<Result<Performed, Error>>,
+    results: Vec<Result<VersionedOutput, Error>>,
     recipients: &[Option<Recipient>],
-    context: &Invocation,
+    context: &RequestContext,
 ) -> Result<BatchResults, Error> {
     let recipients = recipients.iter().map(Option::as_ref).chain(std::iter::repeat(None));
     let each = results.into_iter().zip(recipients);
@@ -132,34 +144,34 @@ pub(crate) fn to_batch_results(
     )
 }
 
-pub(crate) fn jobs<J: Job>(items: &[J]) -> Vec<&dyn Job> {
-    items.iter().map(|item| item as &dyn Job).collect()
+pub(crate) fn jobs<J: OperationItem>(items: &[J]) -> Vec<&dyn OperationItem> {
+    items.iter().map(|item| item as &dyn OperationItem).collect()
 }
 
 /// Performs a batch of operations whose results contain no secrets.
 pub(crate) async fn perform_batch(
-    keys: &Keys,
-    context: &mut Invocation,
+    keys: &KeyService,
+    context: &mut RequestContext,
     name: &KeyName,
-    jobs: Vec<&dyn Job>,
+    jobs: Vec<&dyn OperationItem>,
 ) -> Result<BatchResults, Error> {
     to_batch_results(keys.perform(context, name, &jobs).await?, &[], context)
 }
 
 pub(crate) async fn perform_one(
-    keys: &Keys,
-    context: &mut Invocation,
+    keys: &KeyService,
+    context: &mut RequestContext,
     name: &KeyName,
-    job: &dyn Job,
+    job: &dyn OperationItem,
     recipient: Option<&Recipient>,
-) -> Result<Used, Error> {
+) -> Result<OperationResult, Error> {
     check_recipient(keys, recipient)?;
     to_result(keys.perform(context, name, &[job]).await?.remove(0)?, recipient, context)
 }
 
 pub(crate) async fn decrypt(
-    keys: &Keys,
-    context: &mut Invocation,
+    keys: &KeyService,
+    context: &mut RequestContext,
     name: Option<&KeyName>,
     items: &[key_service::DecryptItem],
     recipients: &[Option<Recipient>],
@@ -172,11 +184,11 @@ pub(crate) async fn decrypt(
 
 /// Builds a data key response. With `wrapped_only`, the plaintext key is left out.
 pub(crate) fn data_key(
-    mut made: Performed,
+    mut made: VersionedOutput,
     recipient: Option<&Recipient>,
     wrapped_only: bool,
-    context: &Invocation,
-) -> Result<Used, Error> {
+    context: &RequestContext,
+) -> Result<OperationResult, Error> {
     made.output.secret.take_if(|_| wrapped_only);
     to_result(made, recipient, context)
 }
@@ -197,7 +209,7 @@ fn hoist_request_errors<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<
 mod tests {
     use super::*;
 
-    fn context() -> Invocation {
+    fn context() -> RequestContext {
         crate::tests::request().context(model_types::Action::Decrypt, model_types::NodeId(1))
     }
 
@@ -207,7 +219,7 @@ mod tests {
         let recipient = Recipient::new(ours.public().to_vec(), b"aad");
         let secret = SecretBytes::from_zeroizing(b"hello".to_vec().into());
         let result = seal_secret(secret, Some(&recipient), &context(), ("a", Version(2))).unwrap();
-        let Secret::Sealed(sealed) = result else { panic!("{result:?}") };
+        let SecretOutput::Sealed(sealed) = result else { panic!("{result:?}") };
         let info = sealing_info("r-1", "a", 2, &crypto::sha256(b"aad"));
         ours.open(&info, &sealed).unwrap().expose(|bytes| assert_eq!(bytes, b"hello"));
         let other = sealing_info("r-1", "a", 3, &crypto::sha256(b"aad"));
@@ -223,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn one_failure_of_many_stands_in_its_place() {
+    fn item_errors_stay_in_the_batch_unless_leadership_is_lost() {
         let many = hoist_request_errors(vec![Ok(1), Err(Error::Cryptographic)]).unwrap();
         assert_eq!(many, [Ok(1), Err(Error::Cryptographic)]);
         let moved = Error::NotLeader { leader: None };

@@ -2,7 +2,7 @@
 
 use key_service::{MacItem, SignItem, VerifyItem, VerifyMacItem};
 use model_types::{Action, HashAlgorithm, KeyName};
-use pipeline::{About, Error, Invocation};
+use pipeline::{Error, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
@@ -26,7 +26,7 @@ impl ServiceRequest for Hash {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.keys.hash(context, self.algorithm, &self.message).await
     }
@@ -45,8 +45,8 @@ impl ServiceRequest for Sign {
     const KIND: RequestKind = RequestKind::Use;
     type Response = BatchResults;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
@@ -56,7 +56,7 @@ impl ServiceRequest for Sign {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
     }
@@ -75,8 +75,8 @@ impl ServiceRequest for Verify {
     const KIND: RequestKind = RequestKind::Use;
     type Response = BatchResults;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
@@ -86,7 +86,7 @@ impl ServiceRequest for Verify {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
     }
@@ -105,8 +105,8 @@ impl ServiceRequest for Mac {
     const KIND: RequestKind = RequestKind::Use;
     type Response = BatchResults;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
@@ -116,7 +116,7 @@ impl ServiceRequest for Mac {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
     }
@@ -135,8 +135,8 @@ impl ServiceRequest for VerifyMac {
     const KIND: RequestKind = RequestKind::Use;
     type Response = BatchResults;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
@@ -146,7 +146,7 @@ impl ServiceRequest for VerifyMac {
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
     }

@@ -1,11 +1,11 @@
 use std::fmt::Debug;
 
-use access_service::{Shown, messages};
+use access_service::{LoginRequest, messages};
 use cluster_service::{ClusterSettingsPatch, NewJoinToken};
 use key_service::{DecryptItem, KeyFilter, NewKey, ReencryptItem};
-use model::{KekPolicyPatch, KeyPatch, LifePatch, SettingsPatch, Traits};
+use model::{KekPolicyPatch, KeyPatch, KeyTraits, LifecyclePatch, SettingsPatch};
 use model_types::{Algorithm, KeyName, Label, MemberRole, Name, Purpose, Span, TokenRole};
-use pipeline::{Page, Place};
+use pipeline::{Page, RequestTarget};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ fn objects(value: &Value, place: String, found: &mut Vec<String>) {
 }
 
 #[test]
-fn a_field_of_a_later_release_is_refused_wherever_it_is() {
+fn unknown_fields_are_rejected_at_any_depth() {
     let name = || KeyName::new("k").unwrap();
     let page = || Page { size: 10, after: None };
     assert_rejects_unknown_fields(&CreateKey {
@@ -57,15 +57,15 @@ fn a_field_of_a_later_release_is_refused_wherever_it_is() {
             description: String::new(),
             labels: [(Label::name("a").unwrap(), Label::value("b").unwrap())].into(),
             rotation_period: None,
-            traits: Traits::default(),
+            traits: KeyTraits::default(),
             deletion_protection: false,
-            life: LifePatch { uses_max: model::Edit::Clear, ..LifePatch::default() },
+            life: LifecyclePatch { uses_max: model::Edit::Clear, ..LifecyclePatch::default() },
         },
     });
     assert_rejects_unknown_fields(&UpdateKey {
         name: name(),
         patch: KeyPatch::default(),
-        life: LifePatch::default(),
+        life: LifecyclePatch::default(),
         accept_exposure: None,
     });
     assert_rejects_unknown_fields(&ListKeys { filter: KeyFilter::default(), page: page() });
@@ -95,19 +95,19 @@ fn a_field_of_a_later_release_is_refused_wherever_it_is() {
             kek: KekPolicyPatch::default(),
             safeguards: model::SafeguardsPatch::default(),
             minting: Some(model_types::Minting::Open),
-            consent: Some(pipeline::Consent { statement: vec![1], signatures: vec![2] }),
+            consent: Some(pipeline::OperatorConsent { statement: vec![1], signatures: vec![2] }),
         },
     });
 }
 
 #[test]
-fn the_end_of_a_rotation_reaches_the_leader() {
+fn clearing_the_rotation_period_survives_encoding() {
     for rotation_period in [None, Some(None), Some(Some(Span::from_hours(24)))] {
         let patch = KeyPatch { rotation_period, ..KeyPatch::default() };
         let typed = UpdateKey {
             name: KeyName::new("k").unwrap(),
             patch: patch.clone(),
-            life: LifePatch::default(),
+            life: LifecyclePatch::default(),
             accept_exposure: None,
         };
         let read: UpdateKey =
@@ -122,7 +122,7 @@ fn read<T: DeserializeOwned>(body: Value) -> T {
 }
 
 #[test]
-fn a_field_of_a_later_release_is_refused_in_what_gives_access() {
+fn unknown_fields_are_rejected_in_access_requests() {
     let name = || Name::new("n").unwrap();
     let recipient = || Some(Recipient::new(vec![1; 32], b""));
     assert_rejects_unknown_fields(&CreateToken {
@@ -131,7 +131,7 @@ fn a_field_of_a_later_release_is_refused_in_what_gives_access() {
     });
     let (method, text) = (values::LoginMethod::Machine, String::from("s").into());
     assert_rejects_unknown_fields(&Login {
-        shown: Shown { method, text, of: None, ttl: None },
+        shown: LoginRequest { method, text, of: None, ttl: None },
         recipient: recipient(),
     });
     assert_rejects_unknown_fields(&PutIssuer {
@@ -152,7 +152,7 @@ fn a_field_of_a_later_release_is_refused_in_what_gives_access() {
 
 /// Values that are parsed from JSON must survive a round trip through `MessagePack`.
 #[test]
-fn a_body_reaches_the_leader_as_it_came() {
+fn json_values_survive_forwarding() {
     fn travels<T: DeserializeOwned + Serialize + Debug + PartialEq>(body: Value) {
         let sent: T = read(body);
         assert_eq!(
@@ -176,7 +176,7 @@ fn a_body_reaches_the_leader_as_it_came() {
 }
 
 #[test]
-fn policies_learn_that_an_answer_is_sealed_only_if_all_of_it_is() {
+fn a_batch_counts_as_sealed_only_if_every_item_is() {
     let recipient = || Some(Recipient::new(vec![1; 32], b""));
     for (recipients, is_sealed) in [
         (vec![recipient(), recipient()], true),
@@ -197,10 +197,10 @@ fn policies_learn_that_an_answer_is_sealed_only_if_all_of_it_is() {
 fn policies_learn_which_roles_are_given_and_where() {
     let new = read(json!({"name": "t", "roles": ["user", "admin"]}));
     let about = CreateToken { new, is_confined: true }.about();
-    assert_eq!(about.place, Place::Namespace);
+    assert_eq!(about.place, RequestTarget::Namespace);
     assert_eq!(about.giving, [TokenRole::User, TokenRole::Admin].into_iter().collect());
     let new = read(json!({"subject": "group:corp/staff", "role": "operator"}));
-    let about = CreateBinding { place: Place::Cluster, new }.about();
-    assert_eq!(about.place, Place::Cluster);
+    let about = CreateBinding { place: RequestTarget::Cluster, new }.about();
+    assert_eq!(about.place, RequestTarget::Cluster);
     assert_eq!(about.giving, [TokenRole::Operator].into_iter().collect());
 }

@@ -1,8 +1,10 @@
 //! Requests that manage access tokens.
 
-use access_service::{Listed, messages};
+use access_service::{ListPage, messages};
 use model_types::{Action, NodeId, TokenId};
-use pipeline::{About, Changed, Error, Invocation, Page, Place, Seen};
+use pipeline::{
+    ChangeResponse, Error, Page, ReadResponse, RequestAttributes, RequestContext, RequestTarget,
+};
 use serde::{Deserialize, Serialize};
 use values::TokenKind;
 use zeroize::Zeroizing;
@@ -23,16 +25,16 @@ pub struct CreateToken {
 impl ServiceRequest for CreateToken {
     const ACTION: Action = Action::CreateToken;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<(TokenId, Zeroizing<String>)>;
+    type Response = ChangeResponse<(TokenId, Zeroizing<String>)>;
 
-    fn about(&self) -> About {
+    fn about(&self) -> RequestAttributes {
         grant_attributes(token_scope(&self.new, self.is_confined), &self.new.roles)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.create_token(context, &self.new, self.is_confined).await
     }
@@ -49,18 +51,18 @@ pub struct ListTokens {
 impl ServiceRequest for ListTokens {
     const ACTION: Action = Action::ListTokens;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<messages::Token>;
+    type Response = ListPage<messages::Token>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.tokens(context, self.kind, &self.page).await
+        services.access.list_tokens(context, self.kind, &self.page).await
     }
 }
 
@@ -74,14 +76,14 @@ pub struct ListSeenTokens {
 impl ServiceRequest for ListSeenTokens {
     const ACTION: Action = Action::ListSeenTokens;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Seen<Vec<messages::Token>>;
+    type Response = ReadResponse<Vec<messages::Token>>;
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.access.seen_by(context, self.node).await
+        services.access.tokens_seen_by(context, self.node).await
     }
 }
 
@@ -95,16 +97,16 @@ pub struct RevokeToken {
 impl ServiceRequest for RevokeToken {
     const ACTION: Action = Action::RevokeToken;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<()>;
+    type Response = ChangeResponse<()>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.revoke_token(context, self.id).await
     }
@@ -121,16 +123,16 @@ pub struct RenewToken {
 impl ServiceRequest for RenewToken {
     const ACTION: Action = Action::RenewToken;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<messages::Token>;
+    type Response = ChangeResponse<messages::Token>;
 
-    fn about(&self) -> About {
-        About::from(Place::Namespace)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(RequestTarget::Namespace)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services.access.renew_token(context, self.id, self.ttl).await
     }

@@ -1,10 +1,10 @@
 //! Requests that list key versions and change their state.
 
-use access_service::Listed;
-use key_service::{Report, SeenVersion};
-use model::Step;
+use access_service::ListPage;
+use key_service::{CompromiseReport, VersionDetails};
+use model::LifecycleStep;
 use model_types::{Action, KeyName, Span, Version};
-use pipeline::{About, Changed, Error, Invocation, Page};
+use pipeline::{ChangeResponse, Error, Page, RequestAttributes, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use super::execute::ServiceRequest;
@@ -22,18 +22,18 @@ pub struct ListVersions {
 impl ServiceRequest for ListVersions {
     const ACTION: Action = Action::ListVersions;
     const KIND: RequestKind = RequestKind::Read;
-    type Response = Listed<SeenVersion>;
+    type Response = ListPage<VersionDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.versions(context, &self.name, &self.page).await
+        services.keys.list_versions(context, &self.name, &self.page).await
     }
 }
 
@@ -48,18 +48,21 @@ pub struct ActivateVersion {
 impl ServiceRequest for ActivateVersion {
     const ACTION: Action = Action::ActivateVersion;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenVersion>;
+    type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_version(context, &self.name, self.version, Step::Activate).await
+        services
+            .keys
+            .transition_version(context, &self.name, self.version, LifecycleStep::Activate)
+            .await
     }
 }
 
@@ -74,18 +77,21 @@ pub struct SuspendVersion {
 impl ServiceRequest for SuspendVersion {
     const ACTION: Action = Action::SuspendVersion;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenVersion>;
+    type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_version(context, &self.name, self.version, Step::Suspend).await
+        services
+            .keys
+            .transition_version(context, &self.name, self.version, LifecycleStep::Suspend)
+            .await
     }
 }
 
@@ -100,18 +106,21 @@ pub struct DisableVersion {
 impl ServiceRequest for DisableVersion {
     const ACTION: Action = Action::DisableVersion;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenVersion>;
+    type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_version(context, &self.name, self.version, Step::Disable).await
+        services
+            .keys
+            .transition_version(context, &self.name, self.version, LifecycleStep::Disable)
+            .await
     }
 }
 
@@ -126,18 +135,21 @@ pub struct EnableVersion {
 impl ServiceRequest for EnableVersion {
     const ACTION: Action = Action::EnableVersion;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenVersion>;
+    type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_version(context, &self.name, self.version, Step::Enable).await
+        services
+            .keys
+            .transition_version(context, &self.name, self.version, LifecycleStep::Enable)
+            .await
     }
 }
 
@@ -152,18 +164,21 @@ pub struct DeactivateVersion {
 impl ServiceRequest for DeactivateVersion {
     const ACTION: Action = Action::DeactivateVersion;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenVersion>;
+    type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_version(context, &self.name, self.version, Step::Deactivate).await
+        services
+            .keys
+            .transition_version(context, &self.name, self.version, LifecycleStep::Deactivate)
+            .await
     }
 }
 
@@ -178,18 +193,21 @@ pub struct CancelVersionDestruction {
 impl ServiceRequest for CancelVersionDestruction {
     const ACTION: Action = Action::CancelVersionDestruction;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenVersion>;
+    type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_version(context, &self.name, self.version, Step::CancelDestruction).await
+        services
+            .keys
+            .transition_version(context, &self.name, self.version, LifecycleStep::CancelDestruction)
+            .await
     }
 }
 
@@ -199,24 +217,27 @@ impl ServiceRequest for CancelVersionDestruction {
 pub struct CompromiseVersion {
     pub name: KeyName,
     pub version: Version,
-    pub report: Report,
+    pub report: CompromiseReport,
 }
 
 impl ServiceRequest for CompromiseVersion {
     const ACTION: Action = Action::CompromiseVersion;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenVersion>;
+    type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
-        services.keys.step_version(context, &self.name, self.version, self.report.step()).await
+        services
+            .keys
+            .transition_version(context, &self.name, self.version, self.report.step())
+            .await
     }
 }
 
@@ -233,16 +254,16 @@ pub struct ScheduleVersionDestruction {
 impl ServiceRequest for ScheduleVersionDestruction {
     const ACTION: Action = Action::ScheduleVersionDestruction;
     const KIND: RequestKind = RequestKind::Change;
-    type Response = Changed<SeenVersion>;
+    type Response = ChangeResponse<VersionDetails>;
 
-    fn about(&self) -> About {
-        About::from(&self.name)
+    fn about(&self) -> RequestAttributes {
+        RequestAttributes::from(&self.name)
     }
 
     async fn handle(
         &self,
         services: &Services,
-        context: &mut Invocation,
+        context: &mut RequestContext,
     ) -> Result<Self::Response, Error> {
         services
             .keys

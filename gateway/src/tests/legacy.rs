@@ -20,7 +20,7 @@ impl LegacyEncoder for MockLegacyEncoder {
 }
 
 #[tokio::test]
-async fn an_older_leader_is_asked_in_its_own_words_until_it_is_upgraded() {
+async fn a_legacy_leader_gets_the_legacy_format_until_upgraded() {
     let cluster = MockCluster::new(Some(2));
     cluster.inject_fault(2, Fault::Legacy);
     cluster.set_legacy_handler(|_, request| {

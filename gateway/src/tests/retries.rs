@@ -10,7 +10,7 @@ fn dry() -> RequestMetadata {
 }
 
 #[tokio::test]
-async fn any_node_serves_any_ask() {
+async fn any_node_serves_any_request() {
     let cluster = MockCluster::new(Some(2));
     for node in 1..=3 {
         assert_eq!(send(&cluster, node, &Change {}).await, Ok(NodeId(2)));
@@ -21,14 +21,14 @@ async fn any_node_serves_any_ask() {
 }
 
 #[tokio::test]
-async fn what_the_leader_does_not_know_it_does_not_do() {
+async fn an_unsupported_request_is_not_executed() {
     let cluster = MockCluster::new(Some(2));
     assert_eq!(send(&cluster, 1, &UnknownToLeader {}).await, Err(GatewayError::NotServed));
     assert!(cluster.done().is_empty());
 }
 
 #[tokio::test]
-async fn a_change_whose_answer_was_lost_is_repeated_as_the_same_operation() {
+async fn a_change_is_retried_with_the_same_operation_id() {
     let cluster = MockCluster::new(Some(2));
     cluster.inject_fault(2, Fault::DropsResponses);
     let (result, ()) = tokio::join!(send(&cluster, 1, &Change {}), async {
@@ -42,7 +42,7 @@ async fn a_change_whose_answer_was_lost_is_repeated_as_the_same_operation() {
 }
 
 #[tokio::test]
-async fn a_refusal_after_a_lost_answer_does_not_say_that_nothing_happened() {
+async fn an_error_after_a_lost_response_becomes_outcome_unknown() {
     async fn result(
         request: RequestMetadata,
         typed: impl TypedRequest<MockNode, Response = NodeId>,
@@ -74,7 +74,7 @@ async fn a_panic_is_one_requests_failure_and_is_not_repeated() {
 }
 
 #[tokio::test]
-async fn a_leader_that_appears_wakes_those_who_wait() {
+async fn a_new_leader_wakes_waiting_requests() {
     let cluster = MockCluster::new(None);
     let began = Instant::now();
     let (result, ()) = tokio::join!(send(&cluster, 1, &Use {}), async { cluster.lead(3) });
@@ -83,7 +83,7 @@ async fn a_leader_that_appears_wakes_those_who_wait() {
 }
 
 #[tokio::test]
-async fn a_paused_leader_keeps_nobody_waiting_when_another_leads() {
+async fn a_request_moves_from_a_paused_leader_to_the_new_one() {
     let cluster = MockCluster::new(Some(2));
     cluster.inject_fault(2, Fault::Paused);
     let (result, ()) = tokio::join!(send(&cluster, 1, &Change {}), async {
@@ -94,7 +94,7 @@ async fn a_paused_leader_keeps_nobody_waiting_when_another_leads() {
 }
 
 #[tokio::test]
-async fn without_a_leader_the_answer_says_whether_it_may_have_happened() {
+async fn errors_distinguish_no_leader_from_outcome_unknown() {
     assert_eq!(send(&MockCluster::new(None), 1, &Change {}).await, NO_LEADER);
 
     let dead = MockCluster::new(Some(2));
@@ -113,7 +113,7 @@ async fn without_a_leader_the_answer_says_whether_it_may_have_happened() {
 }
 
 #[tokio::test]
-async fn a_leader_that_is_cut_off_keeps_callers_no_longer_than_none() {
+async fn a_partitioned_leader_counts_against_the_wait_budget() {
     let cluster = MockCluster::new(Some(1));
     let began = Instant::now();
     assert_eq!(send(&cluster, 1, &CutOff {}).await, NO_LEADER);
@@ -142,7 +142,7 @@ async fn a_forwarded_request_goes_no_further() {
 
 /// A truncated forwarded request is rejected without a panic.
 #[tokio::test]
-async fn what_can_not_be_read_is_not_done() {
+async fn a_truncated_request_is_not_executed() {
     let cluster = MockCluster::new(Some(2));
     let dispatcher = cluster.dispatcher(2);
     let payload =

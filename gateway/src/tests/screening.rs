@@ -28,7 +28,7 @@ async fn screen(
 }
 
 #[tokio::test(start_paused = true)]
-async fn its_guesses_are_stopped_and_nobody_else_is() {
+async fn only_guesses_from_the_throttled_address_are_stopped() {
     let cluster = throttled_cluster();
     assert_eq!(screen(&cluster, THROTTLED, TOKEN).await, Ok(()));
     assert_eq!(screen(&cluster, Some([192, 0, 2, 2].into()), "guess").await, Ok(()));
@@ -62,7 +62,7 @@ async fn guesses_that_come_together_ask_the_leader_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_a_leader_the_node_goes_by_what_it_knows() {
+async fn without_a_leader_screening_uses_the_local_state() {
     let cluster = throttled_cluster();
     cluster.lose_leader();
     assert_eq!(screen(&cluster, THROTTLED, TOKEN).await, Ok(()));

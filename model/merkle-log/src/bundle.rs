@@ -32,6 +32,6 @@ pub fn leaves(mut bundle: &[u8]) -> impl Iterator<Item = &[u8]> {
 }
 
 /// Whether the bundle ends exactly at the end of a leaf.
-pub fn is_whole(bundle: &[u8]) -> bool {
+pub fn is_complete(bundle: &[u8]) -> bool {
     leaves(bundle).map(|leaf| 2 + leaf.len()).sum::<usize>() == bundle.len()
 }

@@ -17,7 +17,7 @@ const FORMAT: u8 = 1;
 pub const ROLES: [&str; 5] = ["officer", "user", "auditor", "operator", "admin"];
 
 /// If an audit leaf lists more keys than this, their names and revisions are omitted to save space.
-const NAMED_MAX: usize = 64;
+const NAMED_KEYS_MAX: usize = 64;
 
 pub type Leaf = LeafOf<String>;
 pub type KeyUse = KeyUseOf<String>;
@@ -26,23 +26,23 @@ pub type KeyUse = KeyUseOf<String>;
 /// allocation on the hot path.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct LeafOf<T> {
-    pub stamp: Stamp,
+    pub stamp: LeafHeader,
     pub reason: T,
     pub action: T,
-    pub who: Who,
+    pub who: AuditActor,
     pub roles: u8,
     pub namespace: T,
     pub keys: Vec<KeyUseOf<T>>,
     /// State that the access decision depended on, other than the token in `who` and the key
     /// revisions in `keys`.
-    pub rests_on: Vec<Anchor>,
+    pub rests_on: Vec<LeafDependency>,
     pub policies: Vec<T>,
     pub request_id: T,
     /// The node that received the request.
     pub edge: u64,
     pub source: Option<IpAddr>,
     pub aad: Option<Tag>,
-    /// Milliseconds between the access decision and the commit time in [`Stamp::at`].
+    /// Milliseconds between the access decision and the commit time in [`LeafHeader::at`].
     pub age: u64,
     /// For a retry, the leaf index of the earlier successful attempt whose response was lost.
     pub again: Option<u64>,
@@ -54,7 +54,7 @@ pub struct LeafOf<T> {
 
 /// The header of an audit leaf, which can be decoded without the rest.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Stamp {
+pub struct LeafHeader {
     pub operation: [u8; 16],
     /// The request's attempt number, starting at 1. It is 0 for actions that the cluster initiated.
     pub attempt: u16,
@@ -82,7 +82,7 @@ pub enum Outcome {
 
 /// The principal that an audit record is attributed to.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub enum Who {
+pub enum AuditActor {
     #[default]
     Cluster,
     Token([u8; 16]),
@@ -105,7 +105,7 @@ pub struct KeyUseOf<T> {
 
 /// A piece of state that an access decision depended on, as listed in an audit leaf.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Anchor {
+pub struct LeafDependency {
     pub what: String,
     pub id: String,
     pub revision: u64,
@@ -122,7 +122,7 @@ pub enum Tag {
 
 /// Why bytes could not be decoded as an audit leaf.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-pub enum NoLeaf {
+pub enum LeafDecodeError {
     #[error("it has format {0}, this program reads format {FORMAT}")]
     Format(u8),
     #[error("its bytes do not parse")]
@@ -130,11 +130,11 @@ pub enum NoLeaf {
 }
 
 /// The string type of an audit leaf's fields: `String` or `&str`.
-pub trait Text<'a>: AsRef<str> + Default + Deserialize<'a> + From<&'a str> + Serialize {}
-impl Text<'_> for String {}
-impl<'a> Text<'a> for &'a str {}
+pub trait LeafText<'a>: AsRef<str> + Default + Deserialize<'a> + From<&'a str> + Serialize {}
+impl LeafText<'_> for String {}
+impl<'a> LeafText<'a> for &'a str {}
 
-impl<'a, T: Text<'a>> LeafOf<T> {
+impl<'a, T: LeafText<'a>> LeafOf<T> {
     /// Encodes the leaf in at most 65,535 bytes, the limit of a [bundle] entry. The largest API
     /// request fits. A larger leaf is replaced by an `oversized` leaf with the same header.
     pub fn into_bytes(self) -> Vec<u8> {
@@ -143,12 +143,12 @@ impl<'a, T: Text<'a>> LeafOf<T> {
 
     /// Encodes the leaf, appends it to a [bundle], and returns the encoded bytes.
     pub fn push_to(mut self, bundle: &mut Vec<u8>) -> &[u8] {
-        if self.keys.len() > NAMED_MAX {
+        if self.keys.len() > NAMED_KEYS_MAX {
             for key in &mut self.keys {
                 (key.name, key.revision, key.version_revision) = (T::default(), 0, 0);
             }
         }
-        self.rests_on.truncate(NAMED_MAX / 2);
+        self.rests_on.truncate(NAMED_KEYS_MAX / 2);
         let write = |bundle: &mut Vec<u8>| {
             bundle.push(FORMAT);
             *bundle = postcard::to_extend(&self, std::mem::take(bundle))
@@ -169,16 +169,16 @@ impl<'a, T: Text<'a>> LeafOf<T> {
         postcard::serialize_with_flavor(&topic, Size::default()).expect("counting does not fail")
     }
 
-    pub fn parse(bytes: &'a [u8]) -> Result<Self, NoLeaf> {
+    pub fn parse(bytes: &'a [u8]) -> Result<Self, LeafDecodeError> {
         match postcard::take_from_bytes(body(bytes)?) {
             Ok((leaf, [])) => Ok(leaf),
-            Ok(_) | Err(_) => Err(NoLeaf::Malformed),
+            Ok(_) | Err(_) => Err(LeafDecodeError::Malformed),
         }
     }
 
     /// Returns the indexes of earlier leaves whose results, according to this leaf, may not have
     /// reached the caller. Their outcome is reported as `unknown`.
-    pub fn renounces(&self) -> impl Iterator<Item = u64> + use<'_, T> {
+    pub fn undelivered_leaves(&self) -> impl Iterator<Item = u64> + use<'_, T> {
         self.again.iter().chain(&self.lost).copied()
     }
 
@@ -190,45 +190,45 @@ impl<'a, T: Text<'a>> LeafOf<T> {
     }
 }
 
-impl Stamp {
+impl LeafHeader {
     /// The time window, in milliseconds, that contains all attempts of one operation. Time is
-    /// measured with [`Stamp::step`].
-    pub const WINDOW: u64 = 20_000;
+    /// measured with [`LeafHeader::capped_elapsed`].
+    pub const RETRY_WINDOW_MS: u64 = 20_000;
 
-    pub fn of(leaf: &[u8]) -> Result<Self, NoLeaf> {
+    pub fn parse(leaf: &[u8]) -> Result<Self, LeafDecodeError> {
         Self::split(leaf).map(|(stamp, _)| stamp)
     }
 
     /// Decodes the header of a leaf and returns it with the remaining bytes.
-    pub fn split(leaf: &[u8]) -> Result<(Self, &[u8]), NoLeaf> {
-        postcard::take_from_bytes(body(leaf)?).map_err(|_| NoLeaf::Malformed)
+    pub fn split(leaf: &[u8]) -> Result<(Self, &[u8]), LeafDecodeError> {
+        postcard::take_from_bytes(body(leaf)?).map_err(|_| LeafDecodeError::Malformed)
     }
 
     /// Returns the time between two consecutive leaves, capped at one second so that a clock jump
     /// cannot end the retry window early.
-    pub fn step(before: u64, after: u64) -> u64 {
+    pub fn capped_elapsed(before: u64, after: u64) -> u64 {
         after.saturating_sub(before).min(1_000)
     }
 }
 
-fn body(leaf: &[u8]) -> Result<&[u8], NoLeaf> {
+fn body(leaf: &[u8]) -> Result<&[u8], LeafDecodeError> {
     match leaf {
         [FORMAT, body @ ..] => Ok(body),
-        [other, ..] => Err(NoLeaf::Format(*other)),
-        [] => Err(NoLeaf::Malformed),
+        [other, ..] => Err(LeafDecodeError::Format(*other)),
+        [] => Err(LeafDecodeError::Malformed),
     }
 }
 
 impl Outcome {
-    pub const WORDS: [&str; 8] =
+    pub const NAMES: [&str; 8] =
         ["released", "failed", "denied", "superseded", "done", "rejected", "replayed", "noted"];
 
     pub fn as_str(self) -> &'static str {
-        Self::WORDS[self as usize]
+        Self::NAMES[self as usize]
     }
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for AuditActor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Cluster => f.write_str("cluster"),

@@ -17,7 +17,8 @@ mod tree;
 
 pub use checkpoint::{Checkpoint, is_name};
 pub use leaf::{
-    Anchor, KeyUse, KeyUseOf, Leaf, LeafOf, NoLeaf, Outcome, ROLES, Stamp, Tag, Text, Who,
+    AuditActor, KeyUse, KeyUseOf, Leaf, LeafDecodeError, LeafDependency, LeafHeader, LeafOf,
+    LeafText, Outcome, ROLES, Tag,
 };
 pub use tile::Tile;
 pub use tree::{Frontier, Hash, Subtree, leaf_hash, root_over};

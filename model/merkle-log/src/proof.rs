@@ -95,13 +95,13 @@ pub fn is_consistent(old: (u64, Hash), new: (u64, Hash), proof: &[Hash]) -> bool
 
 /// A proof of inclusion with its signed checkpoint (c2sp.org/tlog-proof).
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Inclusion {
+pub struct InclusionProof {
     pub leaf: u64,
     pub hashes: Vec<Hash>,
     pub note: String,
 }
 
-impl Inclusion {
+impl InclusionProof {
     pub fn to_text(&self) -> String {
         format!("{HEADER}\nindex {}\n{}\n{}", self.leaf, lines(&self.hashes), self.note)
     }

@@ -6,10 +6,11 @@ use std::ops::Range;
 use proptest::prelude::*;
 
 use crate::proof::{
-    Inclusion, consistency_path, inclusion_path, is_consistent, is_included, root_of,
+    InclusionProof, consistency_path, inclusion_path, is_consistent, is_included, root_of,
 };
 use crate::{
-    Anchor, Checkpoint, Frontier, Hash, KeyUse, Leaf, Stamp, Subtree, Tag, Tile, bundle, leaf_hash,
+    Checkpoint, Frontier, Hash, KeyUse, Leaf, LeafDependency, LeafHeader, Subtree, Tag, Tile,
+    bundle, leaf_hash,
 };
 
 fn tree(leaves: Range<u64>) -> Frontier {
@@ -46,7 +47,7 @@ fn only_a_power_of_two_of_hashes_has_a_root_over_it() {
 
 /// Returns corrupted copies of a proof: each hash replaced in turn, one hash added, and one
 /// removed.
-fn spoiled(proof: &[Hash]) -> Vec<Vec<Hash>> {
+fn corrupted_proofs(proof: &[Hash]) -> Vec<Vec<Hash>> {
     let changed = (0..proof.len()).map(|at| [&proof[..at], &[[7; 32]], &proof[at + 1..]].concat());
     let shorter = proof.split_last().map(|(_, rest)| rest.to_vec());
     changed.chain([[proof, &[[7; 32]]].concat()]).chain(shorter).collect()
@@ -56,16 +57,20 @@ fn check(leaf: u64, size: u64) {
     let (hash, root) = (leaf_hash(&leaf.to_be_bytes()), root_by_definition(0..size));
     let proof = prove(inclusion_path(leaf, size));
     assert!(is_included((leaf, hash), (size, root), &proof));
-    assert!(spoiled(&proof).iter().all(|proof| !is_included((leaf, hash), (size, root), proof)));
-    let inclusion = Inclusion { leaf, hashes: proof, note: "text\n\nlines\n".into() };
+    assert!(corrupted_proofs(&proof).iter().all(|proof| !is_included(
+        (leaf, hash),
+        (size, root),
+        proof
+    )));
+    let inclusion = InclusionProof { leaf, hashes: proof, note: "text\n\nlines\n".into() };
     assert_eq!(inclusion.frontier(size), Some(tree(0..leaf)));
-    assert_eq!(Inclusion::parse(&inclusion.to_text()), Some(inclusion));
+    assert_eq!(InclusionProof::parse(&inclusion.to_text()), Some(inclusion));
 
     let old = (leaf + 1, tree(0..leaf + 1).root());
     let proof = prove(consistency_path(old.0, size));
     assert!(is_consistent(old, (size, root), &proof));
     assert!(!is_consistent((old.0, [7; 32]), (size, root), &proof));
-    assert!(spoiled(&proof).iter().all(|proof| !is_consistent(old, (size, root), proof)));
+    assert!(corrupted_proofs(&proof).iter().all(|proof| !is_consistent(old, (size, root), proof)));
 }
 
 #[test]
@@ -98,7 +103,7 @@ fn a_tile_has_one_path() {
     ] {
         assert_eq!(Tile::parse(path), None, "{path}");
     }
-    let last = |level| Tile::over(Some(level), 0..70_000).last().unwrap().to_string();
+    let last = |level| Tile::covering(Some(level), 0..70_000).last().unwrap().to_string();
     assert_eq!(
         Tile::levels(70_000).map(last).collect::<Vec<_>>(),
         ["0/273.p/112", "1/001.p/17", "2/000.p/1"]
@@ -120,7 +125,10 @@ fn the_largest_request_fits_into_a_leaf() {
     };
     let leaf = Leaf {
         keys: vec![key; 2_000],
-        rests_on: vec![Anchor { what: "no_key".into(), id: name.clone(), revision: 0 }; 1_000],
+        rests_on: vec![
+            LeafDependency { what: "no_key".into(), id: name.clone(), revision: 0 };
+            1_000
+        ],
         request_id: name,
         details: vec![("more_aad".into(), format!("{},", Tag::Hmac(1, [0; 16])).repeat(64))],
         ..Leaf::default()
@@ -137,19 +145,19 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_leaf_is_refused_or_read_alike_by_both_readers(edits: Vec<(prop::sample::Index, u8)>) {
+    fn leaf_and_header_parsers_agree_on_mutated_input(edits: Vec<(prop::sample::Index, u8)>) {
         let mut bytes = Leaf { keys: vec![KeyUse::default()], ..Leaf::default() }.into_bytes();
         for (at, byte) in edits.into_iter().take(3) {
             *at.get_mut(&mut bytes) = byte;
         }
         if let Ok(leaf) = Leaf::parse(&bytes) {
-            prop_assert_eq!(Stamp::of(&bytes), Ok(leaf.stamp));
+            prop_assert_eq!(LeafHeader::parse(&bytes), Ok(leaf.stamp));
         }
         prop_assert!(bundle::leaves(&bytes).map(<[u8]>::len).sum::<usize>() < bytes.len());
     }
 
     #[test]
-    fn a_checkpoint_has_one_text(size in 0..u64::MAX >> 1, root: Hash, at: prop::sample::Index, more: char) {
+    fn checkpoint_encoding_is_canonical(size in 0..u64::MAX >> 1, root: Hash, at: prop::sample::Index, more: char) {
         let checkpoint = Checkpoint { origin: "strongroom/1".into(), size, root };
         let mut text = checkpoint.to_string();
         prop_assert_eq!(Checkpoint::parse(&text), Some(checkpoint.clone()));

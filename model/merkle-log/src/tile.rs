@@ -37,7 +37,7 @@ impl Tile {
     }
 
     /// Returns the tiles at `level` that cover `leaves`, in a tree of size `leaves.end`.
-    pub fn over(level: Option<u32>, leaves: Range<u64>) -> impl Iterator<Item = Self> {
+    pub fn covering(level: Option<u32>, leaves: Range<u64>) -> impl Iterator<Item = Self> {
         let height = Self::HEIGHT * level.unwrap_or(0);
         let (first, end) = (leaves.start >> height, leaves.end >> height);
         (first / Self::WIDTH..end.div_ceil(Self::WIDTH)).map(move |index| Self {
@@ -49,7 +49,7 @@ impl Tile {
 
     /// Returns the tile that contains a subtree's hash in a tree of `size` leaves, and the hash's
     /// index in that tile.
-    pub fn with(subtree: Subtree, size: u64) -> (Self, usize) {
+    pub fn containing(subtree: Subtree, size: u64) -> (Self, usize) {
         let index = subtree.index / Self::WIDTH;
         let width = ((size >> subtree.level) - index * Self::WIDTH).min(Self::WIDTH);
         (

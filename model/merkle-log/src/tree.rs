@@ -75,12 +75,12 @@ impl Frontier {
     }
 
     pub fn push(&mut self, leaf: &[u8]) {
-        self.push_telling(leaf, |_, _| {});
+        self.push_with_callback(leaf, |_, _| {});
     }
 
     /// Appends a leaf and calls `completed` for each subtree that it completes, starting with the
     /// leaf itself.
-    pub fn push_telling(&mut self, leaf: &[u8], mut completed: impl FnMut(Subtree, &Hash)) {
+    pub fn push_with_callback(&mut self, leaf: &[u8], mut completed: impl FnMut(Subtree, &Hash)) {
         let mut hash = leaf_hash(leaf);
         completed(Subtree { level: 0, index: self.size }, &hash);
         for level in 1..=self.size.trailing_ones() {
@@ -105,7 +105,7 @@ impl Frontier {
 
     /// Returns the frontier of the tree with its size rounded down to a multiple of 2^`level`.
     #[must_use]
-    pub fn down_to(mut self, level: u32) -> Self {
+    pub fn truncate_to_level(mut self, level: u32) -> Self {
         self.size = self.size >> level << level;
         self.hashes.truncate(self.size.count_ones() as usize);
         self

@@ -1,16 +1,16 @@
 //! Dispatches access control changes to their handlers.
 
 use super::change::AccessChange;
-use crate::machine::{Applying, Receipt, Records, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_access(&mut self, change: &AccessChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_access(&mut self, change: &AccessChange) -> Result<Receipt, ApplyError> {
         match change {
             AccessChange::CreateToken(new) => {
                 self.create_token(new.id, &new.name, &new.digest, &new.roles, new.ttl)
             }
             AccessChange::RevokeToken(it) => self.revoke_token(it.id),
-            AccessChange::RecordFounding(it) => self.record_founding(it.first_token),
+            AccessChange::RecordFounding(it) => self.record_bootstrap(it.first_token),
             AccessChange::ReplaceFirstToken(it) => self.replace_first_token(it.id, &it.digest),
             AccessChange::ClaimFirstToken(_) => self.claim_first_token(),
             AccessChange::BeginAccess(it) => self.begin_access(it.minting),
@@ -20,8 +20,8 @@ impl<R: Records> Applying<'_, R> {
             AccessChange::CreateBinding(it) => self.create_binding(it),
             AccessChange::DeleteBinding(it) => self.delete_binding(it),
             AccessChange::RevokePrincipal(it) => self.revoke_principal(it),
-            AccessChange::RefuseCredential(it) => self.refuse_credential(it),
-            AccessChange::NoteGroups(it) => self.note_groups(it),
+            AccessChange::RefuseCredential(it) => self.deny_credential(it),
+            AccessChange::NoteGroups(it) => self.record_groups(it),
             AccessChange::CreateMachine(it) => self.create_machine(it),
             AccessChange::RevokeMachine(it) => self.revoke_machine(it),
             AccessChange::CreateSecret(it) => self.create_secret(it),

@@ -1,7 +1,7 @@
 //! The audit details of access control changes: enough to reconstruct who had which permissions.
 
 use super::change::AccessChange;
-use crate::machine::details::{Details, list, listed, span, text};
+use crate::machine::details::{Details, list, non_empty_list, span, text};
 
 impl AccessChange {
     pub(crate) fn details(&self) -> Details {
@@ -23,11 +23,14 @@ impl AccessChange {
                 vec![
                     ("roles", list(roles).filter(|_| session.is_none())),
                     ("ttl", span(it.details.ttl)),
-                    ("bindings", listed(it.roles.iter().map(|(at, role)| format!("{role}@{at}")))),
-                    ("source", listed(&it.details.source)),
+                    (
+                        "bindings",
+                        non_empty_list(it.roles.iter().map(|(at, role)| format!("{role}@{at}"))),
+                    ),
+                    ("source", non_empty_list(&it.details.source)),
                     ("parent", it.details.parents.last().and_then(text)),
                     ("method", session.and_then(|it| text(it.method))),
-                    ("groups", session.and_then(|it| listed(&it.groups))),
+                    ("groups", session.and_then(|it| non_empty_list(&it.groups))),
                     ("secret_id", session.and_then(|it| it.secret).and_then(text)),
                 ]
             }
@@ -53,7 +56,7 @@ impl AccessChange {
                 ("machine", text(it.id)),
                 ("name", text(&it.name)),
                 ("session_ttl", span(Some(it.session_ttl))),
-                ("source", listed(&it.source)),
+                ("source", non_empty_list(&it.source)),
             ],
             Self::RevokeMachine(it) => vec![("name", text(&it.name))],
             Self::CreateSecret(it) => vec![
@@ -61,7 +64,7 @@ impl AccessChange {
                 ("secret_id", text(it.id)),
                 ("ttl", span(Some(it.ttl))),
                 ("uses", it.uses.and_then(text)),
-                ("source", listed(&it.source)),
+                ("source", non_empty_list(&it.source)),
             ],
             Self::RevokeSecret(it) => {
                 vec![("machine", text(it.machine)), ("secret_id", text(it.id))]

@@ -6,28 +6,28 @@ use model_types::{BindingId, Scope, TokenRole};
 use super::change::{CreateBinding, DeleteBinding};
 use super::state::{Binding, BindingOrigin};
 use super::{record_keys as at, view};
-use crate::machine::{Applying, Holder, Principal, Receipt, Records, Reject, Stop};
-use crate::namespaces::Countable;
+use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject, RoleHolder};
+use crate::namespaces::QuotaResource;
 
-impl<R: Records> Applying<'_, R> {
-    pub(super) fn create_binding(&mut self, new: &CreateBinding) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(super) fn create_binding(&mut self, new: &CreateBinding) -> Result<Receipt, ApplyError> {
         self.access()?;
         let CreateBinding { id, holder, role, scope } = new.clone();
         if self.draft.get(&at::binding_of(&holder, &scope, role))?.is_some() {
             return Err(Reject::AlreadyExists(format!("a binding of `{role}` to {holder}")).into());
         }
         if view::bindings_of(&self.draft, &holder)?.len() >= SUBJECT_BINDINGS_MAX {
-            let why = format!("{holder} has {SUBJECT_BINDINGS_MAX} bindings");
-            return Err(Reject::QuotaExceeded(why).into());
+            let message = format!("{holder} has {SUBJECT_BINDINGS_MAX} bindings");
+            return Err(Reject::QuotaExceeded(message).into());
         }
         let binding = self.bind(id, (holder, role, scope), BindingOrigin::Made)?;
         Ok(Receipt::Binding(Box::new(binding)))
     }
 
-    pub(super) fn delete_binding(&mut self, it: &DeleteBinding) -> Result<Receipt, Stop> {
+    pub(super) fn delete_binding(&mut self, it: &DeleteBinding) -> Result<Receipt, ApplyError> {
         let binding = view::binding(&self.draft, &it.scope, it.id)?
             .ok_or_else(|| Reject::NotFound(format!("the binding {}", it.id)))?;
-        Reject::unless_expected(it.expected, Some(binding.revision))?;
+        Reject::check_revision(it.expected, Some(binding.revision))?;
         self.unbind(&binding)?;
         Ok(Receipt::Done)
     }
@@ -35,29 +35,29 @@ impl<R: Records> Applying<'_, R> {
     pub(super) fn bind(
         &mut self,
         id: BindingId,
-        (holder, role, scope): (Holder, TokenRole, Scope),
+        (holder, role, scope): (RoleHolder, TokenRole, Scope),
         origin: BindingOrigin,
-    ) -> Result<Binding, Stop> {
+    ) -> Result<Binding, ApplyError> {
         let (created_at, revision) = (self.now, self.revision);
         let binding = Binding { id, holder, role, scope, origin, created_at, revision };
-        for record in records_of(&binding) {
+        for record in binding_record_keys(&binding) {
             self.draft.put(record, &binding);
         }
-        self.note_binding(&binding, 1)?;
+        self.track_binding_change(&binding, 1)?;
         Ok(binding)
     }
 
-    pub(crate) fn unbind(&mut self, binding: &Binding) -> Result<(), Stop> {
-        for record in records_of(binding) {
+    pub(crate) fn unbind(&mut self, binding: &Binding) -> Result<(), ApplyError> {
+        for record in binding_record_keys(binding) {
             self.draft.remove(record);
         }
-        self.note_binding(binding, -1)
+        self.track_binding_change(binding, -1)
     }
 
     /// Removes the role bindings and account of a principal that is permanently deleted.
-    pub(super) fn forget_principal(&mut self, principal: Principal) -> Result<(), Stop> {
+    pub(super) fn remove_principal(&mut self, principal: Principal) -> Result<(), ApplyError> {
         let account = at::account(&principal);
-        for binding in view::bindings_of(&self.draft, &Holder::Principal(principal))? {
+        for binding in view::bindings_of(&self.draft, &RoleHolder::Principal(principal))? {
             self.unbind(&binding)?;
         }
         self.draft.remove(account);
@@ -66,23 +66,23 @@ impl<R: Records> Applying<'_, R> {
 
     /// Updates quota counts for an added or removed binding, and invalidates pending access
     /// decisions: those of the bound principal, or of the whole scope for a group binding.
-    fn note_binding(&mut self, binding: &Binding, more: i32) -> Result<(), Stop> {
+    fn track_binding_change(&mut self, binding: &Binding, delta: i32) -> Result<(), ApplyError> {
         if binding.origin == BindingOrigin::Made {
-            self.count(&binding.scope, Countable::Bindings, more)?;
+            self.count(&binding.scope, QuotaResource::Bindings, delta)?;
         }
         match &binding.holder {
-            Holder::Principal(principal) => self.touch_account(principal),
-            Holder::Group(..) => {
-                self.count(&binding.scope, Countable::GroupBindings, more)?;
-                self.touch_scope(&binding.scope)
+            RoleHolder::Principal(principal) => self.bump_account_revision(principal),
+            RoleHolder::Group(..) => {
+                self.count(&binding.scope, QuotaResource::GroupBindings, delta)?;
+                self.bump_scope_revision(&binding.scope)
             }
         }
     }
 }
 
-fn records_of(binding: &Binding) -> impl Iterator<Item = Vec<u8>> + use<> {
+fn binding_record_keys(binding: &Binding) -> impl Iterator<Item = Vec<u8>> + use<> {
     let Binding { id, holder, role, scope, .. } = binding;
-    let of_group = matches!(holder, Holder::Group(..))
+    let of_group = matches!(holder, RoleHolder::Group(..))
         .then(|| [&at::group_bindings(scope)[..], &id.0].concat());
     [at::binding(scope, *id), at::binding_of(holder, scope, *role)].into_iter().chain(of_group)
 }

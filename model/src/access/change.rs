@@ -9,7 +9,7 @@ use model_types::{
 use serde::{Deserialize, Serialize};
 
 use super::state::{ACCESS_FORMAT, Binding, Machine, Token, TokenDetails};
-use crate::machine::{Holder, Principal, changes};
+use crate::machine::{Principal, RoleHolder, changes};
 
 changes! {
     /// A change to tokens, role bindings or machine identities.
@@ -67,7 +67,7 @@ impl AccessChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::CreateToken(_)
             | Self::IssueToken(_)
@@ -164,7 +164,7 @@ pub struct RecoverAccess {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct CreateBinding {
     pub id: BindingId,
-    pub holder: Holder,
+    pub holder: RoleHolder,
     pub role: TokenRole,
     pub scope: Scope,
 }

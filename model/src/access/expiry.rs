@@ -1,16 +1,16 @@
 //! Deletes expired access control records.
 
-use super::state::{MachineSecret, RefusedCredential, Sighting, Token};
+use super::state::{DeniedCredential, GroupObservation, MachineSecret, Token};
 use crate::machine::records::parse;
-use crate::machine::{Applying, Records, Stop, tables};
+use crate::machine::{ApplyContext, ApplyError, Records, tables};
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Re-queues deny-list and group records for expiry after a restore has cleared the expiry
     /// queue.
-    pub(crate) fn lapse_again(&mut self, records: &R) -> Result<(), Stop> {
-        for table in [tables::REFUSED, tables::SIGHTING] {
+    pub(crate) fn requeue_expiries(&mut self, records: &R) -> Result<(), ApplyError> {
+        for table in [tables::DENIED_CREDENTIAL, tables::GROUP_OBSERVATION] {
             for (record, _) in records.scan(&[table], None, usize::MAX)? {
-                self.lapse(record)?;
+                self.expire_record(record)?;
             }
         }
         Ok(())
@@ -18,19 +18,23 @@ impl<R: Records> Applying<'_, R> {
 
     /// Deletes a record if it has expired, or re-queues it if its expiry was extended. The record
     /// may already be gone.
-    pub(crate) fn lapse(&mut self, record: Vec<u8>) -> Result<(), Stop> {
+    pub(crate) fn expire_record(&mut self, record: Vec<u8>) -> Result<(), ApplyError> {
         let Some(value) = self.draft.get(&record)? else { return Ok(()) };
         let end = match record[0] {
             tables::TOKEN => parse::<Token>(&record, &value)?.expires_at,
             tables::SECRET => Some(parse::<MachineSecret>(&record, &value)?.expires_at),
-            tables::REFUSED => Some(
-                parse::<RefusedCredential>(&record, &value)?.until.plus(RefusedCredential::LINGERS),
+            tables::DENIED_CREDENTIAL => Some(
+                parse::<DeniedCredential>(&record, &value)?
+                    .until
+                    .plus(DeniedCredential::GRACE_PERIOD),
             ),
-            tables::SIGHTING => Some(parse::<Sighting>(&record, &value)?.at.plus(Sighting::KEPT)),
+            tables::GROUP_OBSERVATION => Some(
+                parse::<GroupObservation>(&record, &value)?.at.plus(GroupObservation::RETENTION),
+            ),
             _ => return Err(tables::malformed(&record).into()),
         };
         match record[0] {
-            _ if end.is_none_or(|end| end > self.now) => self.lapse_at(end, record),
+            _ if end.is_none_or(|end| end > self.now) => self.schedule_expiry(end, record),
             tables::TOKEN => drop(self.revoke_token(parse::<Token>(&record, &value)?.id)?),
             tables::SECRET => self.remove_secret(&parse(&record, &value)?),
             _ => self.draft.remove(record),

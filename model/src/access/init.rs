@@ -2,29 +2,30 @@
 
 use model_types::Minting;
 
-use super::state::Access;
+use super::state::AccessState;
 use super::{record_keys as at, view};
 use crate::machine::records::table;
-use crate::machine::{Applying, Receipt, Records, Stop, tables};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, tables};
 
-impl<R: Records> Applying<'_, R> {
-    pub(super) fn begin_access(&mut self, minting: Minting) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(super) fn begin_access(&mut self, minting: Minting) -> Result<Receipt, ApplyError> {
         if view::access(&self.draft)?.is_some() {
             return Ok(Receipt::Done);
         }
-        self.draft.put(at::access(), &Access { revision: self.revision, minting, recoveries: 0 });
+        self.draft
+            .put(at::access(), &AccessState { revision: self.revision, minting, recoveries: 0 });
         self.begin_default_namespace()?;
         let mut after = None;
         loop {
             let page = view::tokens_after(&self.draft, after)?;
             let Some(last) = page.last() else { return Ok(Receipt::Done) };
             after = Some(last.id);
-            page.iter().try_for_each(|token| self.adopt(token))?;
+            page.iter().try_for_each(|token| self.migrate_legacy_token(token))?;
         }
     }
 
-    pub(crate) fn set_minting(&mut self, minting: Minting) -> Result<(), Stop> {
-        let access = Access { revision: self.revision, minting, ..self.access()? };
+    pub(crate) fn set_minting(&mut self, minting: Minting) -> Result<(), ApplyError> {
+        let access = AccessState { revision: self.revision, minting, ..self.access()? };
         self.draft.put(at::access(), &access);
         Ok(())
     }
@@ -32,7 +33,7 @@ impl<R: Records> Applying<'_, R> {
     /// Drops all tokens, machine secrets and issuers, because a backup may contain credentials that
     /// were revoked later. Role bindings and policies stay: they grant no access without a
     /// credential.
-    pub(crate) fn drop_credentials(&mut self) -> Result<(), Stop> {
+    pub(crate) fn drop_credentials(&mut self) -> Result<(), ApplyError> {
         if view::access(&self.draft)?.is_none() {
             return Ok(());
         }

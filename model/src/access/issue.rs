@@ -4,34 +4,42 @@ use model_types::limits::PRINCIPAL_SESSIONS_MAX;
 use model_types::{Namespace, Scope, TokenRole};
 
 use super::change::{IssueToken, RecoverAccess, RenewToken};
-use super::state::{Access, BindingOrigin, Session, Token, TokenDetails};
+use super::state::{AccessState, BindingOrigin, Session, Token, TokenDetails};
 use super::{record_keys as at, view};
-use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
 
 /// The maximum number of child tokens without roles per session. It is low because any user of a
 /// trusted identity provider can create them.
-const GUESTS_MAX: u32 = 16;
+const ROLELESS_CHILDREN_MAX: u32 = 16;
 
-impl<R: Records> Applying<'_, R> {
-    pub(super) fn issue_token(&mut self, new: &IssueToken) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(super) fn issue_token(&mut self, new: &IssueToken) -> Result<Receipt, ApplyError> {
         self.access()?;
         let IssueToken { id, name, digest, details, until, roles } = new.clone();
         let expires_at = details.ttl.map(|ttl| self.now.plus(ttl)).into_iter().chain(until).min();
-        let older = roles.iter().map(|(_, role)| *role).filter(|role| *role != TokenRole::Admin);
-        let token =
-            Token { id, name, digest, roles: older.collect(), created_at: self.now, expires_at };
-        if let Some(of) = details.progenitor() {
-            let is_guest = details.is_of_cluster && details.session.is_none();
-            let most = if is_guest { GUESTS_MAX } else { PRINCIPAL_SESSIONS_MAX };
-            if self.offspring_ids(&of)?.len() >= most as usize {
-                let why = format!("{of} has {most} sessions or children");
-                return Err(Reject::QuotaExceeded(why).into());
+        let legacy_roles =
+            roles.iter().map(|(_, role)| *role).filter(|role| *role != TokenRole::Admin);
+        let token = Token {
+            id,
+            name,
+            digest,
+            roles: legacy_roles.collect(),
+            created_at: self.now,
+            expires_at,
+        };
+        if let Some(of) = details.root_principal() {
+            let is_roleless_child = details.is_of_cluster && details.session.is_none();
+            let max =
+                if is_roleless_child { ROLELESS_CHILDREN_MAX } else { PRINCIPAL_SESSIONS_MAX };
+            if self.descendant_ids(&of)?.len() >= max as usize {
+                let message = format!("{of} has {max} sessions or children");
+                return Err(Reject::QuotaExceeded(message).into());
             }
         }
         // Delete these tokens as soon as they expire: sessions and child tokens are numerous, and a
         // tenant's tokens count against its quota.
-        if details.progenitor().is_some() || details.namespace != Namespace::DEFAULT {
-            self.lapse_at(expires_at, at::token(id));
+        if details.root_principal().is_some() || details.namespace != Namespace::DEFAULT {
+            self.schedule_expiry(expires_at, at::token(id));
         }
         if let Some(Session {
             principal: Principal::Machine(machine), secret: Some(secret), ..
@@ -41,13 +49,13 @@ impl<R: Records> Applying<'_, R> {
         }
         self.add_token(&token)?;
         let roles = roles.into_iter().map(|(scope, role)| (scope, role, BindingOrigin::WithToken));
-        self.equip(&token, &details, roles.collect())?;
+        self.add_details_and_bindings(&token, &details, roles.collect())?;
         Ok(Receipt::Token(Box::new(token)))
     }
 
     /// Extends a token's lifetime. The expiry only moves later, so earlier access decisions stay
     /// valid.
-    pub(super) fn renew_token(&mut self, it: &RenewToken) -> Result<Receipt, Stop> {
+    pub(super) fn renew_token(&mut self, it: &RenewToken) -> Result<Receipt, ApplyError> {
         let missing = || Reject::NotFound(format!("the token {}", it.id));
         let mut token = view::token(&self.draft, it.id)?.ok_or_else(missing)?;
         let details = view::token_details(&self.draft, it.id)?.ok_or_else(missing)?;
@@ -62,7 +70,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    pub(super) fn recover_access(&mut self, it: &RecoverAccess) -> Result<Receipt, Stop> {
+    pub(super) fn recover_access(&mut self, it: &RecoverAccess) -> Result<Receipt, ApplyError> {
         let access = self.access()?;
         if access.recoveries.checked_add(1) != Some(it.number) {
             return Err(Reject::WrongState(
@@ -70,7 +78,7 @@ impl<R: Records> Applying<'_, R> {
             )
             .into());
         }
-        self.draft.put(at::access(), &Access { recoveries: it.number, ..access });
+        self.draft.put(at::access(), &AccessState { recoveries: it.number, ..access });
         self.issue_token(&IssueToken {
             id: it.id,
             name: "recovery".into(),

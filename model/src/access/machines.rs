@@ -9,18 +9,18 @@ use super::change::{CreateMachine, CreateSecret, RevokeMachine, RevokeSecret};
 use super::state::{Machine, MachineSecret};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
-use crate::namespaces::Countable;
+use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
+use crate::namespaces::QuotaResource;
 
-impl<R: Records> Applying<'_, R> {
-    pub(super) fn create_machine(&mut self, new: &CreateMachine) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(super) fn create_machine(&mut self, new: &CreateMachine) -> Result<Receipt, ApplyError> {
         self.access()?;
         let CreateMachine { id, namespace, name, session_ttl, source, persons } = new.clone();
         let named = at::machine_name(&namespace, &name);
         if self.draft.get(&named)?.is_some() {
             return Err(Reject::AlreadyExists(format!("the machine {name}")).into());
         }
-        self.count(&Scope::Namespace(namespace.clone()), Countable::Machines, 1)?;
+        self.count(&Scope::Namespace(namespace.clone()), QuotaResource::Machines, 1)?;
         let (revision, owner, created_at) = (self.revision, self.by.clone(), self.now);
         let machine = Machine {
             revision,
@@ -39,51 +39,51 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Machine(Box::new(machine)))
     }
 
-    pub(super) fn revoke_machine(&mut self, it: &RevokeMachine) -> Result<Receipt, Stop> {
+    pub(super) fn revoke_machine(&mut self, it: &RevokeMachine) -> Result<Receipt, ApplyError> {
         let machine = view::machine_named(&self.draft, &it.namespace, &it.name)?
             .ok_or_else(|| Reject::NotFound(format!("the machine {}", it.name)))?;
-        Reject::unless_expected(it.expected, Some(machine.revision))?;
+        Reject::check_revision(it.expected, Some(machine.revision))?;
         for secret in view::secrets(&self.draft, machine.id)? {
             self.remove_secret(&secret);
         }
-        for session in self.offspring_ids(&Principal::Machine(machine.id))? {
+        for session in self.descendant_ids(&Principal::Machine(machine.id))? {
             self.revoke_token(session)?;
         }
-        self.forget_principal(Principal::Machine(machine.id))?;
+        self.remove_principal(Principal::Machine(machine.id))?;
         self.draft.remove(at::machine_name(&it.namespace, &it.name));
         self.draft.remove(at::machine(machine.id));
-        self.count(&Scope::Namespace(machine.namespace), Countable::Machines, -1)?;
+        self.count(&Scope::Namespace(machine.namespace), QuotaResource::Machines, -1)?;
         Ok(Receipt::Done)
     }
 
-    pub(super) fn create_secret(&mut self, new: &CreateSecret) -> Result<Receipt, Stop> {
+    pub(super) fn create_secret(&mut self, new: &CreateSecret) -> Result<Receipt, ApplyError> {
         let CreateSecret { id, machine, digest, ttl, uses, source, persons, expected } =
             new.clone();
-        let mut held = view::machine(&self.draft, machine)?
+        let mut stored = view::machine(&self.draft, machine)?
             .ok_or_else(|| Reject::NotFound("the machine".into()))?;
-        Reject::unless_expected(expected, Some(held.revision))?;
+        Reject::check_revision(expected, Some(stored.revision))?;
         if view::secrets(&self.draft, machine)?.len() >= MACHINE_SECRETS_MAX {
-            let why = format!("the machine has {MACHINE_SECRETS_MAX} secrets");
-            return Err(Reject::QuotaExceeded(why).into());
+            let message = format!("the machine has {MACHINE_SECRETS_MAX} secrets");
+            return Err(Reject::QuotaExceeded(message).into());
         }
         let (created_at, expires_at) = (self.now, self.now.plus(ttl));
-        held.keepers.retain(|_, until| *until > created_at);
+        stored.keepers.retain(|_, until| *until > created_at);
         for person in persons {
-            let until = held.keepers.entry(person).or_default();
-            *until = expires_at.plus(held.session_ttl).max(*until);
+            let until = stored.keepers.entry(person).or_default();
+            *until = expires_at.plus(stored.session_ttl).max(*until);
         }
-        self.draft.put(at::machine(machine), &Machine { revision: self.revision, ..held });
+        self.draft.put(at::machine(machine), &Machine { revision: self.revision, ..stored });
         let secret =
             MachineSecret { id, machine, digest, uses_left: uses, source, created_at, expires_at };
         self.draft.put(at::secret(machine, id), &secret);
         self.draft.put(at::secret_digest(&digest), &(machine, id));
-        self.lapse_at(Some(expires_at), at::secret(machine, id));
+        self.schedule_expiry(Some(expires_at), at::secret(machine, id));
         Ok(Receipt::Secret(id))
     }
 
-    pub(super) fn revoke_secret(&mut self, it: &RevokeSecret) -> Result<Receipt, Stop> {
+    pub(super) fn revoke_secret(&mut self, it: &RevokeSecret) -> Result<Receipt, ApplyError> {
         let secret = read(&self.draft, &at::secret(it.machine, it.id))?;
-        let mut sessions = self.offspring(&Principal::Machine(it.machine))?;
+        let mut sessions = self.descendants(&Principal::Machine(it.machine))?;
         sessions.retain(|(_, of)| of.session.as_ref().is_some_and(|of| of.secret == Some(it.id)));
         if secret.is_none() && sessions.is_empty() {
             return Err(Reject::NotFound(format!("the secret {}", it.id)).into());
@@ -99,7 +99,7 @@ impl<R: Records> Applying<'_, R> {
 
     /// Consumes one use of a machine secret. This happens in the log entry that creates the
     /// session, so a single-use secret works only once, even across a leader change.
-    pub(super) fn use_secret(&mut self, machine: MachineId, id: TokenId) -> Result<(), Stop> {
+    pub(super) fn use_secret(&mut self, machine: MachineId, id: TokenId) -> Result<(), ApplyError> {
         let secret = read::<MachineSecret>(&self.draft, &at::secret(machine, id))?;
         let secret = secret.filter(|it| it.expires_at > self.now).ok_or(Reject::Revoked)?;
         match secret.uses_left {

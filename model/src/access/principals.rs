@@ -3,22 +3,25 @@
 use model_types::Span;
 
 use super::change::{NoteGroups, RefuseCredential, RevokePrincipal};
-use super::state::{Access, Account, RefusedCredential, Sighting};
+use super::state::{AccessState, Account, DeniedCredential, GroupObservation};
 use super::{record_keys as at, view};
-use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn access(&self) -> Result<Access, Stop> {
-        Ok(view::access(&self.draft)?.ok_or_else(Reject::no_access)?)
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn access(&self) -> Result<AccessState, ApplyError> {
+        Ok(view::access(&self.draft)?.ok_or_else(Reject::access_control_unavailable)?)
     }
 
-    pub(crate) fn touch_account(&mut self, principal: &Principal) -> Result<(), Stop> {
+    pub(crate) fn bump_account_revision(
+        &mut self,
+        principal: &Principal,
+    ) -> Result<(), ApplyError> {
         let account = Account { revision: self.revision, ..view::account(&self.draft, principal)? };
         self.draft.put(at::account(principal), &account);
         Ok(())
     }
 
-    pub(super) fn revoke_principal(&mut self, it: &RevokePrincipal) -> Result<Receipt, Stop> {
+    pub(super) fn revoke_principal(&mut self, it: &RevokePrincipal) -> Result<Receipt, ApplyError> {
         self.access()?;
         let before = view::account(&self.draft, &it.principal)?.not_before;
         let next = self.now.plus(Span(1));
@@ -29,23 +32,29 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    pub(super) fn refuse_credential(&mut self, it: &RefuseCredential) -> Result<Receipt, Stop> {
+    pub(super) fn deny_credential(&mut self, it: &RefuseCredential) -> Result<Receipt, ApplyError> {
         self.access()?;
-        let before = view::refused(&self.draft, &it.digest)?.map(|it| it.until);
+        let before = view::denied_credential(&self.draft, &it.digest)?.map(|it| it.until);
         let until = it.until.max(before.unwrap_or_default());
-        let record = at::refused(&it.digest);
-        self.draft.put(record.clone(), &RefusedCredential { revision: self.revision, until });
-        self.lapse_at(Some(until.plus(RefusedCredential::LINGERS)), record);
+        let record = at::denied_credential(&it.digest);
+        self.draft.put(record.clone(), &DeniedCredential { revision: self.revision, until });
+        self.schedule_expiry(Some(until.plus(DeniedCredential::GRACE_PERIOD)), record);
         Ok(Receipt::Done)
     }
 
-    pub(super) fn note_groups(&mut self, NoteGroups(seen): &NoteGroups) -> Result<Receipt, Stop> {
+    pub(super) fn record_groups(
+        &mut self,
+        NoteGroups(seen): &NoteGroups,
+    ) -> Result<Receipt, ApplyError> {
         for (principal, groups) in seen.iter().cloned() {
-            let record = at::sighting(&principal);
+            let record = at::group_observation(&principal);
             if self.draft.get(&record)?.is_none() {
-                self.lapse_at(Some(self.now.plus(Sighting::KEPT)), record.clone());
+                self.schedule_expiry(
+                    Some(self.now.plus(GroupObservation::RETENTION)),
+                    record.clone(),
+                );
             }
-            self.draft.put(record, &Sighting { principal, groups, at: self.now });
+            self.draft.put(record, &GroupObservation { principal, groups, at: self.now });
         }
         Ok(Receipt::Done)
     }

@@ -2,19 +2,19 @@
 
 use model_types::{BindingId, MachineId, Name, Namespace, Scope, TokenId, TokenRole};
 
-use crate::machine::tables::{self, key_of, scope_part};
-use crate::machine::{Holder, Principal};
+use crate::machine::tables::{self, record_key, scope_part};
+use crate::machine::{Principal, RoleHolder};
 
 pub(crate) fn token(id: TokenId) -> Vec<u8> {
-    key_of(tables::TOKEN, &[&id.0])
+    record_key(tables::TOKEN, &[&id.0])
 }
 
 pub(crate) fn token_digest(digest: &[u8; 32]) -> Vec<u8> {
-    key_of(tables::TOKEN_DIGEST, &[digest])
+    record_key(tables::TOKEN_DIGEST, &[digest])
 }
 
-pub(crate) fn founding() -> Vec<u8> {
-    vec![tables::FOUNDING]
+pub(crate) fn bootstrap_record() -> Vec<u8> {
+    vec![tables::BOOTSTRAP]
 }
 
 pub(crate) fn access() -> Vec<u8> {
@@ -22,31 +22,31 @@ pub(crate) fn access() -> Vec<u8> {
 }
 
 pub(crate) fn token_details(id: TokenId) -> Vec<u8> {
-    key_of(tables::TOKEN_DETAILS, &[&id.0])
+    record_key(tables::TOKEN_DETAILS, &[&id.0])
 }
 
 /// The prefix of a namespace's token name index. A full key adds the name, a NUL and the token id.
 pub(crate) fn token_names(namespace: &Namespace, are_sessions: bool) -> Vec<u8> {
-    key_of(tables::TOKEN_NAME, &[namespace.as_bytes(), &[0, are_sessions.into()]])
+    record_key(tables::TOKEN_NAME, &[namespace.as_bytes(), &[0, are_sessions.into()]])
 }
 
 /// The prefix of the index of a principal's sessions or a token's descendants. A full key adds the
 /// token id.
-pub(crate) fn offspring(of: &Principal) -> Vec<u8> {
-    key_of(tables::OFFSPRING, &[of.to_string().as_bytes(), &[0]])
+pub(crate) fn descendants(of: &Principal) -> Vec<u8> {
+    record_key(tables::DESCENDANT, &[of.to_string().as_bytes(), &[0]])
 }
 
 /// The storage key of a principal's account. Token ids are used as raw bytes to avoid formatting
 /// them on every request.
 pub(crate) fn account(principal: &Principal) -> Vec<u8> {
     if let Principal::Token(id) = principal {
-        return key_of(tables::ACCOUNT, &[&[0], &id.0]);
+        return record_key(tables::ACCOUNT, &[&[0], &id.0]);
     }
-    key_of(tables::ACCOUNT, &[principal.to_string().as_bytes()])
+    record_key(tables::ACCOUNT, &[principal.to_string().as_bytes()])
 }
 
 pub(crate) fn bindings(scope: &Scope) -> Vec<u8> {
-    key_of(tables::BINDING, &[&scope_part(scope)])
+    record_key(tables::BINDING, &[&scope_part(scope)])
 }
 
 pub(crate) fn binding(scope: &Scope, id: BindingId) -> Vec<u8> {
@@ -54,23 +54,23 @@ pub(crate) fn binding(scope: &Scope, id: BindingId) -> Vec<u8> {
 }
 
 pub(crate) fn group_bindings(scope: &Scope) -> Vec<u8> {
-    key_of(tables::GROUP_BINDING, &[&scope_part(scope)])
+    record_key(tables::GROUP_BINDING, &[&scope_part(scope)])
 }
 
-pub(crate) fn bindings_of(holder: &Holder) -> Vec<u8> {
-    key_of(tables::BINDING_OF, &[holder.to_string().as_bytes(), &[0]])
+pub(crate) fn bindings_of(holder: &RoleHolder) -> Vec<u8> {
+    record_key(tables::BINDING_OF, &[holder.to_string().as_bytes(), &[0]])
 }
 
-pub(crate) fn binding_of(holder: &Holder, scope: &Scope, role: TokenRole) -> Vec<u8> {
+pub(crate) fn binding_of(holder: &RoleHolder, scope: &Scope, role: TokenRole) -> Vec<u8> {
     [bindings_of(holder), scope_part(scope), vec![role as u8]].concat()
 }
 
 pub(crate) fn machine(id: MachineId) -> Vec<u8> {
-    key_of(tables::MACHINE, &[&id.0])
+    record_key(tables::MACHINE, &[&id.0])
 }
 
 pub(crate) fn machine_names(namespace: &Namespace) -> Vec<u8> {
-    key_of(tables::MACHINE_NAME, &[namespace.as_bytes(), &[0]])
+    record_key(tables::MACHINE_NAME, &[namespace.as_bytes(), &[0]])
 }
 
 pub(crate) fn machine_name(namespace: &Namespace, name: &Name) -> Vec<u8> {
@@ -78,21 +78,21 @@ pub(crate) fn machine_name(namespace: &Namespace, name: &Name) -> Vec<u8> {
 }
 
 pub(crate) fn secrets(machine: MachineId) -> Vec<u8> {
-    key_of(tables::SECRET, &[&machine.0])
+    record_key(tables::SECRET, &[&machine.0])
 }
 
 pub(crate) fn secret(machine: MachineId, id: TokenId) -> Vec<u8> {
-    key_of(tables::SECRET, &[&machine.0, &id.0])
+    record_key(tables::SECRET, &[&machine.0, &id.0])
 }
 
 pub(crate) fn secret_digest(digest: &[u8; 32]) -> Vec<u8> {
-    key_of(tables::SECRET_DIGEST, &[digest])
+    record_key(tables::SECRET_DIGEST, &[digest])
 }
 
-pub(crate) fn refused(digest: &[u8; 32]) -> Vec<u8> {
-    key_of(tables::REFUSED, &[digest])
+pub(crate) fn denied_credential(digest: &[u8; 32]) -> Vec<u8> {
+    record_key(tables::DENIED_CREDENTIAL, &[digest])
 }
 
-pub(crate) fn sighting(principal: &Principal) -> Vec<u8> {
-    key_of(tables::SIGHTING, &[principal.to_string().as_bytes()])
+pub(crate) fn group_observation(principal: &Principal) -> Vec<u8> {
+    record_key(tables::GROUP_OBSERVATION, &[principal.to_string().as_bytes()])
 }

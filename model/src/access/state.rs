@@ -11,7 +11,7 @@ use model_types::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::machine::{Holder, Principal};
+use crate::machine::{Principal, RoleHolder};
 
 /// The first state format with role bindings, policies, namespaces, issuers and machine identities.
 pub const ACCESS_FORMAT: u16 = 4;
@@ -31,12 +31,12 @@ pub struct Token {
 }
 
 /// The first state format that supports the auto-bootstrap record.
-pub const FOUNDING_FORMAT: u16 = 4;
+pub const AUTO_BOOTSTRAP_FORMAT: u16 = 4;
 
 /// Tracks the first admin token of an auto-bootstrapped cluster, which was not shown to anyone when
 /// it was created.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Founding {
+pub struct BootstrapRecord {
     /// The initial token, which has every role. Until its first use, it is replaced each time an
     /// administrator requests it on a node.
     pub first_token: TokenId,
@@ -45,7 +45,7 @@ pub struct Founding {
 
 /// Cluster-wide access control state. Until this record exists, a token's roles apply everywhere.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Access {
+pub struct AccessState {
     /// Changes whenever a cluster-level policy or group binding changes.
     pub revision: Revision,
     pub minting: Minting,
@@ -91,14 +91,14 @@ pub struct Session {
     pub groups: Vec<String>,
     pub method: AuthMethod,
     pub mfa: bool,
-    pub vouched: Option<Vouched>,
+    pub vouched: Option<SessionOrigin>,
     /// For a machine login, the id of the secret that was used.
     pub secret: Option<TokenId>,
 }
 
 /// The issuer and the external credential that a session was created from.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Vouched {
+pub struct SessionOrigin {
     pub issuer: Name,
     /// The revision of the issuer's configuration at login: see [`crate::Issuer::configured`].
     pub configured: Revision,
@@ -113,7 +113,7 @@ pub struct Vouched {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Binding {
     pub id: BindingId,
-    pub holder: Holder,
+    pub holder: RoleHolder,
     pub role: TokenRole,
     pub scope: Scope,
     pub origin: BindingOrigin,
@@ -164,32 +164,32 @@ pub struct MachineSecret {
 
 /// A deny-list entry for a JWT or client certificate.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct RefusedCredential {
+pub struct DeniedCredential {
     pub revision: Revision,
     pub until: Time,
 }
 
-impl RefusedCredential {
+impl DeniedCredential {
     /// How long a deny-list entry is kept after its end time, because sessions can outlive the
     /// credential that they were created with.
-    pub const LINGERS: Span = Span::from_hours(2);
+    pub const GRACE_PERIOD: Span = Span::from_hours(2);
 }
 
 /// The groups that a principal was last seen with. Access decisions do not use this record.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Sighting {
+pub struct GroupObservation {
     pub principal: Principal,
     pub groups: Vec<String>,
     pub at: Time,
 }
 
-impl Sighting {
-    pub const KEPT: Span = Span::from_hours(24 * 90);
+impl GroupObservation {
+    pub const RETENTION: Span = Span::from_hours(24 * 90);
 }
 
 /// The result of a create-or-replace change.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Put {
+pub struct PutOutcome {
     pub revision: Revision,
     pub is_new: bool,
 }
@@ -197,25 +197,25 @@ pub struct Put {
 impl Token {
     /// Returns the token's sort key in listings: name, then id. The NUL separator is safe because
     /// names have no control characters.
-    pub fn place(&self) -> String {
+    pub fn sort_key(&self) -> String {
         format!("{}\0{}", self.name, self.id)
     }
 
     /// Returns the role bindings for a legacy token, created before bindings existed.
-    pub fn first_bindings(&self) -> Vec<(Scope, TokenRole, BindingOrigin)> {
+    pub fn legacy_bindings(&self) -> Vec<(Scope, TokenRole, BindingOrigin)> {
         let at_cluster = |role| (Scope::Cluster, role, BindingOrigin::WithToken);
         if self.name == "bootstrap" && self.roles.iter().eq(TokenRole::FIRST_FOUR) {
             return TokenRole::ALL.iter().copied().map(at_cluster).collect();
         }
         let own =
-            self.roles.iter().map(|role| (usual_scope(*role), *role, BindingOrigin::WithToken));
+            self.roles.iter().map(|role| (default_scope(*role), *role, BindingOrigin::WithToken));
         let inherited = (Scope::Cluster, TokenRole::Admin, BindingOrigin::Inherited);
         own.chain(self.roles.contains(&TokenRole::Operator).then_some(inherited)).collect()
     }
 }
 
 /// Returns the scope in which a role is granted if the request names no namespace.
-pub fn usual_scope(role: TokenRole) -> Scope {
+pub fn default_scope(role: TokenRole) -> Scope {
     match role {
         TokenRole::Officer | TokenRole::User => Scope::Namespace(Namespace::default()),
         TokenRole::Auditor | TokenRole::Operator | TokenRole::Admin => Scope::Cluster,

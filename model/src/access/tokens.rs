@@ -10,16 +10,16 @@ use super::state::{BindingOrigin, Token, TokenDetails};
 use super::view;
 use crate::cluster::Cluster;
 use crate::machine::records::{range, read};
-use crate::machine::{Applying, Holder, Principal, Receipt, Records, Reject, Stop};
-use crate::namespaces::Countable;
+use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject, RoleHolder};
+use crate::namespaces::QuotaResource;
 
 /// The first state format that rejects commands from unknown principals.
 const KNOWN_CALLERS_FORMAT: u16 = 4;
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Rejects the command if its caller's token was revoked or expired between authorization and
     /// commit.
-    pub(crate) fn vouch(&self, by: &Principal) -> Result<(), Stop> {
+    pub(crate) fn check_caller(&self, by: &Principal) -> Result<(), ApplyError> {
         match by {
             Principal::Cluster => Ok(()),
             Principal::Token(id) => match read::<Token>(&self.draft, &at::token(*id))? {
@@ -37,7 +37,7 @@ impl<R: Records> Applying<'_, R> {
             Principal::User(..)
             | Principal::Service(..)
             | Principal::Machine(_)
-            | Principal::Recorded(_) => {
+            | Principal::Unrecognized(_) => {
                 match read::<Cluster>(&self.draft, &crate::at::cluster())? {
                     Some(cluster) if cluster.format >= KNOWN_CALLERS_FORMAT => {
                         Err(Reject::Revoked.into())
@@ -55,7 +55,7 @@ impl<R: Records> Applying<'_, R> {
         digest: &[u8; 32],
         roles: &BTreeSet<TokenRole>,
         ttl: Option<Span>,
-    ) -> Result<Receipt, Stop> {
+    ) -> Result<Receipt, ApplyError> {
         let token = Token {
             id,
             name: name.into(),
@@ -65,11 +65,11 @@ impl<R: Records> Applying<'_, R> {
             expires_at: ttl.map(|ttl| self.now.plus(ttl)),
         };
         self.add_token(&token)?;
-        self.adopt(&token)?;
+        self.migrate_legacy_token(&token)?;
         Ok(Receipt::Token(Box::new(token)))
     }
 
-    pub(super) fn add_token(&mut self, token: &Token) -> Result<(), Stop> {
+    pub(super) fn add_token(&mut self, token: &Token) -> Result<(), ApplyError> {
         self.cluster()?;
         if self.draft.get(&at::token(token.id))?.is_some()
             || self.draft.get(&at::token_digest(&token.digest))?.is_some()
@@ -86,22 +86,22 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Adds details and role bindings to a legacy token, if the cluster already supports bindings.
-    pub(crate) fn adopt(&mut self, token: &Token) -> Result<(), Stop> {
+    pub(crate) fn migrate_legacy_token(&mut self, token: &Token) -> Result<(), ApplyError> {
         if view::access(&self.draft)?.is_none() {
             return Ok(());
         }
         let ttl = token.expires_at.map(|end| Span(end.0.saturating_sub(token.created_at.0)));
         let details = TokenDetails { ttl, ..TokenDetails::default() };
-        self.equip(token, &details, token.first_bindings())
+        self.add_details_and_bindings(token, &details, token.legacy_bindings())
     }
 
-    pub(super) fn equip(
+    pub(super) fn add_details_and_bindings(
         &mut self,
         token: &Token,
         details: &TokenDetails,
         roles: Vec<(Scope, TokenRole, BindingOrigin)>,
-    ) -> Result<(), Stop> {
-        let (scope, counted) = counted(details);
+    ) -> Result<(), ApplyError> {
+        let (scope, counted) = quota_counter(details);
         self.count(&scope, counted, 1)?;
         self.draft.put(at::token_details(token.id), details);
         for record in indexes(token, details) {
@@ -112,18 +112,19 @@ impl<R: Records> Applying<'_, R> {
             // token has each role at most once.
             let mut id = token.id.0;
             id[15] ^= 1 + role as u8;
-            let holder = Holder::Principal(Principal::Token(token.id));
+            let holder = RoleHolder::Principal(Principal::Token(token.id));
             self.bind(BindingId(id), (holder, role, scope), origin)?;
         }
         Ok(())
     }
 
-    pub(crate) fn revoke_token(&mut self, id: TokenId) -> Result<Receipt, Stop> {
+    pub(crate) fn revoke_token(&mut self, id: TokenId) -> Result<Receipt, ApplyError> {
         let token = read::<Token>(&self.draft, &at::token(id))?
             .ok_or_else(|| Reject::NotFound(format!("the token {id}")))?;
         if let Some(details) = view::token_details(&self.draft, id)? {
             let first = Principal::Token(details.parents.first().copied().unwrap_or(id));
-            for (child, _) in self.offspring(&first)?.iter().filter(|it| it.1.parents.contains(&id))
+            for (child, _) in
+                self.descendants(&first)?.iter().filter(|it| it.1.parents.contains(&id))
             {
                 self.remove_token(child)?;
             }
@@ -132,7 +133,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    pub(super) fn remove_token(&mut self, token: &Token) -> Result<(), Stop> {
+    pub(super) fn remove_token(&mut self, token: &Token) -> Result<(), ApplyError> {
         self.draft.remove(at::token(token.id));
         if self.head.is_some() {
             self.draft.remove(crate::at::token_use(token.id));
@@ -143,18 +144,21 @@ impl<R: Records> Applying<'_, R> {
         for record in indexes(token, &details) {
             self.draft.remove(record);
         }
-        let (scope, counted) = counted(&details);
+        let (scope, counted) = quota_counter(&details);
         self.count(&scope, counted, -1)?;
-        self.forget_principal(Principal::Token(token.id))
+        self.remove_principal(Principal::Token(token.id))
     }
 
-    pub(super) fn offspring_ids(&self, of: &Principal) -> Result<Vec<TokenId>, Stop> {
-        Ok(range(&self.draft, &at::offspring(of), None, PRINCIPAL_SESSIONS_MAX as usize)?)
+    pub(super) fn descendant_ids(&self, of: &Principal) -> Result<Vec<TokenId>, ApplyError> {
+        Ok(range(&self.draft, &at::descendants(of), None, PRINCIPAL_SESSIONS_MAX as usize)?)
     }
 
-    pub(super) fn offspring(&self, of: &Principal) -> Result<Vec<(Token, TokenDetails)>, Stop> {
+    pub(super) fn descendants(
+        &self,
+        of: &Principal,
+    ) -> Result<Vec<(Token, TokenDetails)>, ApplyError> {
         let mut all = Vec::new();
-        for id in self.offspring_ids(of)? {
+        for id in self.descendant_ids(of)? {
             all.extend(view::token(&self.draft, id)?.zip(view::token_details(&self.draft, id)?));
         }
         Ok(all)
@@ -164,7 +168,7 @@ impl<R: Records> Applying<'_, R> {
 impl TokenDetails {
     /// Returns the principal that this token is indexed under: a session's principal, or a child
     /// token's root ancestor.
-    pub(crate) fn progenitor(&self) -> Option<Principal> {
+    pub(crate) fn root_principal(&self) -> Option<Principal> {
         let of_session = self.session.as_ref().map(|session| session.principal.clone());
         of_session.or(self.parents.first().copied().map(Principal::Token))
     }
@@ -172,18 +176,19 @@ impl TokenDetails {
 
 /// Returns the scope and counter that a token is charged to, chosen so that one tenant cannot
 /// exhaust another's quota.
-fn counted(details: &TokenDetails) -> (Scope, Countable) {
+fn quota_counter(details: &TokenDetails) -> (Scope, QuotaResource) {
     let home = Scope::Namespace(details.namespace.clone());
     match details.session {
-        _ if details.is_of_cluster => (Scope::Cluster, Countable::Sessions),
-        Some(_) => (home, Countable::Sessions),
-        None => (home, Countable::Tokens),
+        _ if details.is_of_cluster => (Scope::Cluster, QuotaResource::Sessions),
+        Some(_) => (home, QuotaResource::Sessions),
+        None => (home, QuotaResource::Tokens),
     }
 }
 
 /// Returns the storage keys of the index records that point to a token.
 fn indexes(token: &Token, details: &TokenDetails) -> impl Iterator<Item = Vec<u8>> + use<> {
     let names = at::token_names(&details.namespace, details.session.is_some());
-    let among = details.progenitor().map(|of| [&at::offspring(&of)[..], &token.id.0].concat());
-    [[names, token.place().into_bytes()].concat()].into_iter().chain(among)
+    let among =
+        details.root_principal().map(|of| [&at::descendants(&of)[..], &token.id.0].concat());
+    [[names, token.sort_key().into_bytes()].concat()].into_iter().chain(among)
 }

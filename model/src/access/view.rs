@@ -5,64 +5,73 @@ use model_types::{BindingId, MachineId, Minting, Name, Namespace, Scope, TokenId
 
 use super::record_keys as at;
 use super::state::{
-    Access, Account, Binding, Founding, Machine, MachineSecret, RefusedCredential, Sighting, Token,
-    TokenDetails,
+    AccessState, Account, Binding, BootstrapRecord, DeniedCredential, GroupObservation, Machine,
+    MachineSecret, Token, TokenDetails,
 };
 use crate::machine::records::{range, read, table};
-use crate::machine::{Broken, Holder, Principal, Records, tables};
+use crate::machine::{Principal, Records, RoleHolder, StateReadError, tables};
 
-pub fn token(records: &impl Records, id: TokenId) -> Result<Option<Token>, Broken> {
+pub fn token(records: &impl Records, id: TokenId) -> Result<Option<Token>, StateReadError> {
     read(records, &at::token(id))
 }
 
-pub fn token_by_digest(records: &impl Records, digest: &[u8; 32]) -> Result<Option<Token>, Broken> {
+pub fn token_by_digest(
+    records: &impl Records,
+    digest: &[u8; 32],
+) -> Result<Option<Token>, StateReadError> {
     match read::<TokenId>(records, &at::token_digest(digest))? {
         Some(id) => token(records, id),
         None => Ok(None),
     }
 }
 
-pub fn tokens(records: &impl Records) -> Result<Vec<Token>, Broken> {
+pub fn tokens(records: &impl Records) -> Result<Vec<Token>, StateReadError> {
     table(records, tables::TOKEN)
 }
 
 /// Returns the next page of tokens, ordered by id.
-pub fn tokens_after(records: &impl Records, after: Option<TokenId>) -> Result<Vec<Token>, Broken> {
+pub fn tokens_after(
+    records: &impl Records,
+    after: Option<TokenId>,
+) -> Result<Vec<Token>, StateReadError> {
     range(records, &[tables::TOKEN], after.as_ref().map(|id| &id.0[..]), 10_000)
 }
 
 /// Returns the auto-bootstrap record, or `None` if the cluster was bootstrapped manually.
-pub fn founding(records: &impl Records) -> Result<Option<Founding>, Broken> {
-    read(records, &at::founding())
+pub fn bootstrap_record(records: &impl Records) -> Result<Option<BootstrapRecord>, StateReadError> {
+    read(records, &at::bootstrap_record())
 }
 
 /// Returns the cluster-wide access state, or `None` until a leader has initialized it in state
 /// format [`super::ACCESS_FORMAT`].
-pub fn access(records: &impl Records) -> Result<Option<Access>, Broken> {
+pub fn access(records: &impl Records) -> Result<Option<AccessState>, StateReadError> {
     read(records, &at::access())
 }
 
 /// Returns the `minting` setting, which limits the roles that admins may grant. Clusters that
 /// predate the setting use `Open`.
-pub fn minting(records: &impl Records) -> Result<Minting, Broken> {
+pub fn minting(records: &impl Records) -> Result<Minting, StateReadError> {
     Ok(access(records)?.map_or(Minting::Open, |access| access.minting))
 }
 
-pub fn token_details(records: &impl Records, id: TokenId) -> Result<Option<TokenDetails>, Broken> {
+pub fn token_details(
+    records: &impl Records,
+    id: TokenId,
+) -> Result<Option<TokenDetails>, StateReadError> {
     read(records, &at::token_details(id))
 }
 
-/// Returns a page of token ids, ordered by name and then id. `after` is a [`Token::place`].
+/// Returns a page of token ids, ordered by name and then id. `after` is a [`Token::sort_key`].
 pub fn token_ids(
     records: &impl Records,
     (namespace, are_sessions): (&Namespace, bool),
     after: Option<&str>,
     limit: usize,
-) -> Result<Vec<TokenId>, Broken> {
+) -> Result<Vec<TokenId>, StateReadError> {
     range(records, &at::token_names(namespace, are_sessions), after.map(str::as_bytes), limit)
 }
 
-pub fn account(records: &impl Records, principal: &Principal) -> Result<Account, Broken> {
+pub fn account(records: &impl Records, principal: &Principal) -> Result<Account, StateReadError> {
     Ok(read(records, &at::account(principal))?.unwrap_or_default())
 }
 
@@ -70,7 +79,7 @@ pub fn binding(
     records: &impl Records,
     scope: &Scope,
     id: BindingId,
-) -> Result<Option<Binding>, Broken> {
+) -> Result<Option<Binding>, StateReadError> {
     read(records, &at::binding(scope, id))
 }
 
@@ -80,22 +89,28 @@ pub fn bindings(
     scope: &Scope,
     after: Option<BindingId>,
     limit: usize,
-) -> Result<Vec<Binding>, Broken> {
+) -> Result<Vec<Binding>, StateReadError> {
     range(records, &at::bindings(scope), after.as_ref().map(|id| &id.0[..]), limit)
 }
 
 /// Returns a scope's group bindings. The result can be cached until the scope's revision changes.
-pub fn group_bindings(records: &impl Records, scope: &Scope) -> Result<Vec<Binding>, Broken> {
+pub fn group_bindings(
+    records: &impl Records,
+    scope: &Scope,
+) -> Result<Vec<Binding>, StateReadError> {
     range(records, &at::group_bindings(scope), None, GROUP_BINDINGS_MAX as usize)
 }
 
 /// Returns the role bindings of a principal or group. For a principal, the result can be cached
 /// until the revision of its [`Account`] changes.
-pub fn bindings_of(records: &impl Records, holder: &Holder) -> Result<Vec<Binding>, Broken> {
+pub fn bindings_of(
+    records: &impl Records,
+    holder: &RoleHolder,
+) -> Result<Vec<Binding>, StateReadError> {
     range(records, &at::bindings_of(holder), None, SUBJECT_BINDINGS_MAX)
 }
 
-pub fn machine(records: &impl Records, id: MachineId) -> Result<Option<Machine>, Broken> {
+pub fn machine(records: &impl Records, id: MachineId) -> Result<Option<Machine>, StateReadError> {
     read(records, &at::machine(id))
 }
 
@@ -103,7 +118,7 @@ pub fn machine_named(
     records: &impl Records,
     namespace: &Namespace,
     name: &Name,
-) -> Result<Option<Machine>, Broken> {
+) -> Result<Option<Machine>, StateReadError> {
     read(records, &at::machine_name(namespace, name))?.map_or(Ok(None), |id| machine(records, id))
 }
 
@@ -113,39 +128,45 @@ pub fn machines(
     namespace: &Namespace,
     after: Option<&str>,
     limit: usize,
-) -> Result<Vec<Machine>, Broken> {
+) -> Result<Vec<Machine>, StateReadError> {
     let ids = range(records, &at::machine_names(namespace), after.map(str::as_bytes), limit)?;
     ids.into_iter().filter_map(|id| machine(records, id).transpose()).collect()
 }
 
-pub fn secrets(records: &impl Records, machine: MachineId) -> Result<Vec<MachineSecret>, Broken> {
+pub fn secrets(
+    records: &impl Records,
+    machine: MachineId,
+) -> Result<Vec<MachineSecret>, StateReadError> {
     range(records, &at::secrets(machine), None, MACHINE_SECRETS_MAX)
 }
 
 pub fn secret_by_digest(
     records: &impl Records,
     digest: &[u8; 32],
-) -> Result<Option<MachineSecret>, Broken> {
+) -> Result<Option<MachineSecret>, StateReadError> {
     let found = read(records, &at::secret_digest(digest))?;
     found.map_or(Ok(None), |(machine, id)| read(records, &at::secret(machine, id)))
 }
 
-pub fn refused(
+pub fn denied_credential(
     records: &impl Records,
     digest: &[u8; 32],
-) -> Result<Option<RefusedCredential>, Broken> {
-    read(records, &at::refused(digest))
+) -> Result<Option<DeniedCredential>, StateReadError> {
+    read(records, &at::denied_credential(digest))
 }
 
-pub fn sighting(records: &impl Records, principal: &Principal) -> Result<Option<Sighting>, Broken> {
-    read(records, &at::sighting(principal))
+pub fn group_observation(
+    records: &impl Records,
+    principal: &Principal,
+) -> Result<Option<GroupObservation>, StateReadError> {
+    read(records, &at::group_observation(principal))
 }
 
-pub fn sightings(
+pub fn group_observations(
     records: &impl Records,
     after: Option<&Principal>,
     limit: usize,
-) -> Result<Vec<Sighting>, Broken> {
+) -> Result<Vec<GroupObservation>, StateReadError> {
     let after = after.map(Principal::to_string);
-    range(records, &[tables::SIGHTING], after.as_deref().map(str::as_bytes), limit)
+    range(records, &[tables::GROUP_OBSERVATION], after.as_deref().map(str::as_bytes), limit)
 }

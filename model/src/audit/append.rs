@@ -1,28 +1,28 @@
 //! Appends leaves to the audit log's Merkle tree. The timestamp and Raft position are set here, so
 //! a proposer cannot choose them.
 
-use merkle_log::{Leaf, LeafOf, Stamp, Text, Tile};
+use merkle_log::{Leaf, LeafHeader, LeafOf, LeafText, Tile};
 use model_types::Span;
 
 use super::{record_keys as at, view};
-use crate::machine::{Applying, Broken, Principal, Records};
+use crate::machine::{ApplyContext, Principal, Records, StateReadError};
 use crate::members;
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Appends an audit leaf and returns its index, or `None` if the audit log is not initialized.
-    pub(crate) fn append<'t>(&mut self, mut leaf: LeafOf<impl Text<'t>>) -> Option<u64> {
+    pub(crate) fn append<'t>(&mut self, mut leaf: LeafOf<impl LeafText<'t>>) -> Option<u64> {
         let head = self.head.as_mut()?;
         // Keep leaf times monotonic: a rejected command's leaf can be ahead of the replicated
         // clock.
         head.end.at = head.end.at.max(self.now);
         leaf.stamp =
-            Stamp { at: head.end.at.0, index: self.revision.0, term: self.term, ..leaf.stamp };
+            LeafHeader { at: head.end.at.0, index: self.revision.0, term: self.term, ..leaf.stamp };
         let bytes = leaf.push_to(&mut self.leaves);
         head.end.bytes += bytes.len() as u64;
         // If a tile spans several segment files, keep its hashes in the state, so that it can still
         // be served after the first file is pruned.
         let spans_segments = head.segment_level < 2 * Tile::HEIGHT;
-        head.tree.push_telling(bytes, |subtree, hash| {
+        head.tree.push_with_callback(bytes, |subtree, hash| {
             if subtree.level >= head.segment_level
                 || (spans_segments && subtree.level == Tile::HEIGHT)
             {
@@ -42,7 +42,7 @@ impl<R: Records> Applying<'_, R> {
         details: impl IntoIterator<Item = (&'n str, String)>,
     ) -> Leaf {
         Leaf {
-            stamp: Stamp { operation: self.operation.0, ..Stamp::default() },
+            stamp: LeafHeader { operation: self.operation.0, ..LeafHeader::default() },
             action: action.to_owned(),
             details: details.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
             ..Leaf::default()
@@ -51,14 +51,14 @@ impl<R: Records> Applying<'_, R> {
 
     /// Returns the `members` detail of an audit leaf, which tells verifiers whose cosignatures to
     /// expect.
-    pub(crate) fn members_detail(&self) -> Result<(&'static str, String), Broken> {
+    pub(crate) fn members_detail(&self) -> Result<(&'static str, String), StateReadError> {
         let members = members::view::present_members(&self.draft)?;
         let ids: Vec<_> = members.iter().map(|member| member.node.to_string()).collect();
         Ok(("members", ids.join(",")))
     }
 
     /// Updates a token's last-used time, at most once a second.
-    pub(crate) fn note_shown(&mut self, by: &Principal) -> Result<(), Broken> {
+    pub(crate) fn record_token_use(&mut self, by: &Principal) -> Result<(), StateReadError> {
         if let Principal::Token(id) = by
             && view::token_use(&self.draft, *id)?.is_none_or(|at| at.plus(Span(1_000)) <= self.now)
             && self.draft.get(&crate::at::token(*id))?.is_some()

@@ -1,24 +1,24 @@
 //! Initializes the audit log, stores its signed checkpoints, and continues it after a restore.
 
-use merkle_log::{Leaf, Outcome, Who};
+use merkle_log::{AuditActor, Leaf, Outcome};
 use model_types::limits::WITNESSES_MAX;
 use model_types::{Namespace, Span};
 
 use super::change::{AddAuditKey, AuditChange, BeginAudit, Cosign, SealHead, Tally};
 use super::state::{
-    AuditHead, AuditLog, AuditSettingsPatch, Cosigned, LogKey, SignedHead, Tallied,
+    AuditHead, AuditLog, AuditSettingsPatch, CosignedHead, LastTally, LogKey, SignedHead,
 };
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 use crate::members;
-use crate::succession::{Cause, Plan};
+use crate::succession::{SuccessionCause, SuccessionPlan};
 
 /// The minimum interval between two audit leaves that count one node's unauthenticated requests.
-const TALLY_PAUSE: Span = Span(10_000);
+const TALLY_INTERVAL_MIN: Span = Span(10_000);
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_audit(&mut self, change: &AuditChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_audit(&mut self, change: &AuditChange) -> Result<Receipt, ApplyError> {
         match change {
             AuditChange::BeginAudit(it) => self.begin_audit(it)?,
             AuditChange::AddAuditKey(it) => self.add_audit_key(it)?,
@@ -30,7 +30,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    fn begin_audit(&mut self, begin: &BeginAudit) -> Result<(), Stop> {
+    fn begin_audit(&mut self, begin: &BeginAudit) -> Result<(), ApplyError> {
         if self.head.is_some() {
             return Ok(());
         }
@@ -54,7 +54,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn add_audit_key(&mut self, AddAuditKey { key, vkey }: &AddAuditKey) -> Result<(), Stop> {
+    fn add_audit_key(&mut self, AddAuditKey { key, vkey }: &AddAuditKey) -> Result<(), ApplyError> {
         let mut log = self.audit_log()?;
         if key.namespace != Namespace::system() || (vkey.is_some() && log.log_key.is_some()) {
             return Err(Reject::WrongState("the audit log needs no such key".into()).into());
@@ -68,7 +68,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn seal_head(&mut self, seal: &SealHead) -> Result<(), Stop> {
+    fn seal_head(&mut self, seal: &SealHead) -> Result<(), ApplyError> {
         let mut log = self.audit_log()?;
         if let Some((signed, line)) = &seal.signed {
             let unmarked = || {
@@ -90,7 +90,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn cosign(&mut self, cosign: &Cosign) -> Result<(), Stop> {
+    fn cosign(&mut self, cosign: &Cosign) -> Result<(), ApplyError> {
         let (mut log, size) = (self.audit_log()?, cosign.size);
         let present = members::view::present_members(&self.draft)?;
         let mut members = cosign.members.clone();
@@ -98,7 +98,7 @@ impl<R: Records> Applying<'_, R> {
         if let Some(head) = log.offered.clone().filter(|head| head.size == size)
             && members.len() > present.len() / 2
         {
-            self.draft.put(at::cosigned(), &Cosigned { head, members });
+            self.draft.put(at::cosigned(), &CosignedHead { head, members });
             if log.pruned.is_some_and(|pruned| pruned.leaf < size) {
                 self.free_files(&mut log)?;
                 self.draft.put(at::audit_log(), &log);
@@ -107,8 +107,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn tally(&mut self, Tally { id, node, strangers, callers }: &Tally) -> Result<(), Stop> {
-        let mut last = read::<Tallied>(&self.draft, &at::tallied(*node))?.unwrap_or_default();
+    fn tally(&mut self, Tally { id, node, strangers, callers }: &Tally) -> Result<(), ApplyError> {
+        let mut last = read::<LastTally>(&self.draft, &at::tallied(*node))?.unwrap_or_default();
         if std::mem::replace(&mut last.id, *id) == *id {
             return Ok(());
         }
@@ -117,7 +117,7 @@ impl<R: Records> Applying<'_, R> {
             Leaf { who, edge: node.0, ..leaf }
         };
         if !strangers.is_empty() {
-            if self.now < last.strangers_at.plus(TALLY_PAUSE) {
+            if self.now < last.strangers_at.plus(TALLY_INTERVAL_MIN) {
                 return Err(Reject::WrongState(
                     "the node reported unauthenticated requests too recently".into(),
                 )
@@ -125,7 +125,10 @@ impl<R: Records> Applying<'_, R> {
             }
             last.strangers_at = self.now;
             let counts = strangers.iter().map(|(from, count)| (from.as_str(), count.to_string()));
-            self.append(noted(self.event("strangers", counts), Who::Named("stranger".into())));
+            self.append(noted(
+                self.event("strangers", counts),
+                AuditActor::Named("stranger".into()),
+            ));
         }
         self.draft.put(at::tallied(*node), &last);
         for counted in callers {
@@ -133,25 +136,27 @@ impl<R: Records> Applying<'_, R> {
                 [("count", counted.count.to_string()), ("since", counted.since.0.to_string())];
             let leaf = Leaf {
                 reason: counted.reason.clone(),
-                ..self.event(counted.action.recorded(), details)
+                ..self.event(counted.action.audit_name(), details)
             };
-            self.append(noted(leaf, counted.by.who()));
-            self.note_shown(&counted.by)?;
+            self.append(noted(leaf, counted.by.audit_actor()));
+            self.record_token_use(&counted.by)?;
         }
         Ok(())
     }
 
-    pub(crate) fn patch_audit_settings(&mut self, patch: &AuditSettingsPatch) -> Result<(), Stop> {
+    pub(crate) fn patch_audit_settings(
+        &mut self,
+        patch: &AuditSettingsPatch,
+    ) -> Result<(), ApplyError> {
         let settings = view::audit_settings(&self.draft)?.patched(patch);
-        for (name, interval, least) in [
+        for (name, interval, min) in [
             ("checkpoint_interval", settings.checkpoint_interval, 100),
             ("cosign_interval", settings.cosign_interval, 1_000),
         ] {
-            if !(Span(least)..=Span::from_hours(1)).contains(&interval) {
-                return Err(Reject::Invalid(format!(
-                    "`audit.{name}` must be from {least}ms to 1h"
-                ))
-                .into());
+            if !(Span(min)..=Span::from_hours(1)).contains(&interval) {
+                return Err(
+                    Reject::Invalid(format!("`audit.{name}` must be from {min}ms to 1h")).into()
+                );
             }
         }
         if settings.witnesses_required as usize > WITNESSES_MAX {
@@ -166,7 +171,7 @@ impl<R: Records> Applying<'_, R> {
 
     /// Continues the audit log after a restore or recovery, with a new origin and signing key. The
     /// old cluster may have signed a longer log, and may still be signing.
-    pub(crate) fn succeed_audit(&mut self, plan: &Plan) -> Result<(), Stop> {
+    pub(crate) fn continue_audit_log(&mut self, plan: &SuccessionPlan) -> Result<(), ApplyError> {
         let Some(mut head) = view::audit_head(&self.draft)? else { return Ok(()) };
         let (old, size) = (self.audit_log()?, head.tree.size());
         let kept_from = plan.audit_from.min(size).max(old.kept_from);
@@ -189,20 +194,20 @@ impl<R: Records> Applying<'_, R> {
             ("from_log_key", old.log_key.as_ref().map(|key| key.vkey.clone()).unwrap_or_default()),
             ("from_checkpoint", old.checkpoint.as_ref().map(signed).unwrap_or_default()),
         ];
-        let reason = if plan.cause == Cause::Restored { "restored" } else { "recovered" };
+        let reason = if plan.cause == SuccessionCause::Restored { "restored" } else { "recovered" };
         head.owed =
             Some(Box::new(Leaf { reason: reason.into(), ..self.event("succeeded", details) }));
         if let Some(LogKey { key, .. }) = old.log_key {
             self.destroy_key(key)?;
         }
         self.draft.remove(at::cosigned());
-        self.forget_cosignatures()?;
+        self.reset_cosignatures()?;
         self.draft.put(at::audit_head(), &head);
         self.draft.put(at::audit_log(), &new);
         Ok(())
     }
 
-    fn audit_log(&self) -> Result<AuditLog, Stop> {
+    fn audit_log(&self) -> Result<AuditLog, ApplyError> {
         Ok(view::audit_log(&self.draft)?.ok_or_else(Reject::no_audit_log)?)
     }
 }

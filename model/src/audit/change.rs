@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use model_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::state::{AUDIT_FORMAT, Counted, PruneCause};
+use super::state::{AUDIT_FORMAT, PruneCause, RequestTally};
 use crate::keys::CreateKey;
 use crate::machine::changes;
 
@@ -36,7 +36,7 @@ impl AuditChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::BeginAudit(_))
     }
 }
@@ -82,7 +82,7 @@ pub struct Tally {
     pub node: NodeId,
     /// The number of unauthenticated requests from each source network.
     pub strangers: Vec<(String, u64)>,
-    pub callers: Vec<Counted>,
+    pub callers: Vec<RequestTally>,
 }
 
 /// Prunes all audit leaves whose index is below `before`.

@@ -3,7 +3,7 @@
 //! Every replica must write the same bytes, whichever release it runs. This code therefore never
 //! uses `Debug` output or error messages, and golden files pin the leaves.
 
-use merkle_log::{KeyUseOf, Leaf, Outcome, Text};
+use merkle_log::{KeyUseOf, Leaf, LeafText, Outcome};
 use model_types::{Label, Namespace, Retention, Roles, Version};
 
 use super::change::AuditChange;
@@ -13,39 +13,39 @@ use crate::cluster::{
     SettingsPatch,
 };
 use crate::joins::JoinChange;
-use crate::keys::{self, CreateKey, Edit, KeyChange, KeyPatch, LifePatch, Step};
+use crate::keys::{self, CreateKey, Edit, KeyChange, KeyPatch, LifecyclePatch, LifecycleStep};
 use crate::kits::KitChange;
-use crate::machine::details::{Details, list, listed, span, text};
-use crate::machine::{Applying, Broken, Change, Command, Principal, Receipt, Records};
-use crate::members::Standing;
+use crate::machine::details::{Details, list, non_empty_list, span, text};
+use crate::machine::{ApplyContext, Change, Command, Principal, Receipt, Records, StateReadError};
+use crate::members::MembershipState;
 use crate::sinks::{PutSink, SinkChange};
 use crate::witnesses::WitnessChange;
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     pub(crate) fn append_change(
         &mut self,
         command: &Command,
         outcome: Outcome,
         result: Result<&Receipt, &str>,
-    ) -> Result<Option<u64>, Broken> {
+    ) -> Result<Option<u64>, StateReadError> {
         if self.head.is_none() {
             return Ok(None);
         }
-        let mut details = of_change(&command.change);
-        details.extend(result.map(of_receipt).unwrap_or_default());
+        let mut details = change_details(&command.change);
+        details.extend(result.map(receipt_details).unwrap_or_default());
         let members =
             matches!(result, Ok(Receipt::Member(_))).then(|| self.members_detail()).transpose()?;
         let details = details.into_iter().filter_map(|(name, value)| Some((name, value?)));
         let mut leaf = Leaf {
             reason: result.err().unwrap_or_default().to_owned(),
-            who: command.by.who(),
+            who: command.by.audit_actor(),
             ..self.event(&snake_case(command.change.name()), details.chain(members))
         };
         leaf.stamp.outcome = outcome;
         if let Some(attribution) = &command.attribution {
             attribution.fill(&mut leaf);
         }
-        if let Some(basis) = command.basis() {
+        if let Some(basis) = command.read_set() {
             leaf.roles = basis.roles.bits();
             basis.namespace.as_deref().unwrap_or_default().clone_into(&mut leaf.namespace);
             leaf.policies.clone_from(&basis.policies);
@@ -53,25 +53,25 @@ impl<R: Records> Applying<'_, R> {
             let token = access::view::token(&self.draft, id)?;
             leaf.roles = token.into_iter().flat_map(|it| it.roles).collect::<Roles>().bits();
         }
-        if let Some(namespace) = concerned(&command.change) {
+        if let Some(namespace) = affected_namespace(&command.change) {
             leaf.namespace = namespace.to_string();
         }
         if let Change::Key(change) = &command.change {
-            let (namespace, name, version) = change.about();
+            let (namespace, name, version) = change.affected_key();
             leaf.namespace = namespace.to_string();
-            leaf.keys.push(self.key_named(namespace, name, version)?);
+            leaf.keys.push(self.audit_key_reference(namespace, name, version)?);
         }
-        self.note_shown(&command.by)?;
+        self.record_token_use(&command.by)?;
         Ok(self.append(leaf))
     }
 
     /// Builds an audit leaf's reference to a key. `version` defaults to the primary version.
-    pub(crate) fn key_named<'t, T: Text<'t>>(
+    pub(crate) fn audit_key_reference<'t, T: LeafText<'t>>(
         &self,
         namespace: &Namespace,
         name: &'t str,
         version: Option<Version>,
-    ) -> Result<KeyUseOf<T>, Broken> {
+    ) -> Result<KeyUseOf<T>, StateReadError> {
         let key = keys::view::key(&self.draft, namespace, name)?;
         let version =
             version.or(key.as_ref().map(|key| key.primary)).map_or(0, |version| version.0);
@@ -87,11 +87,11 @@ impl<R: Records> Applying<'_, R> {
 impl Change {
     /// Returns the change's sensitive caller-supplied fields as name-value pairs. The audit leaf
     /// stores only HMACs of the values.
-    pub fn sensitive(&self) -> Vec<(String, &str)> {
+    pub fn sensitive_fields(&self) -> Vec<(String, &str)> {
         let label = |name: &Label| format!("label {}", name.as_str());
         let mut texts = Vec::new();
         let (new, patch) =
-            if let Self::Key(change) = self { texts_of(change) } else { (None, None) };
+            if let Self::Key(change) = self { key_metadata(change) } else { (None, None) };
         if let Some(it) = new {
             texts.push(("description".into(), it.description.as_str()));
             texts.extend(it.labels.iter().map(|(name, value)| (label(name), value.as_str())));
@@ -102,7 +102,7 @@ impl Change {
                 set.filter_map(|(name, value)| Some((label(name), value.as_ref()?.as_str()))),
             );
         } else if let Self::Key(KeyChange::TakeStep(it)) = self
-            && let Step::Compromise { reason, .. } = &it.step
+            && let LifecycleStep::Compromise { reason, .. } = &it.step
         {
             texts.push(("reason".into(), reason));
         } else if let Self::Key(KeyChange::AcceptExposure(it)) = self {
@@ -120,7 +120,7 @@ impl Change {
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no description and no labels")]
-fn texts_of(change: &KeyChange) -> (Option<&CreateKey>, Option<&KeyPatch>) {
+fn key_metadata(change: &KeyChange) -> (Option<&CreateKey>, Option<&KeyPatch>) {
     match change {
         KeyChange::CreateKey(it) => (Some(it), None),
         KeyChange::CreateKeyWith(it) => (Some(&it.key), None),
@@ -134,14 +134,16 @@ fn texts_of(change: &KeyChange) -> (Option<&CreateKey>, Option<&KeyPatch>) {
     clippy::wildcard_enum_match_arm,
     reason = "for the others the action and the receipt say it all"
 )]
-fn of_change(change: &Change) -> Details {
+fn change_details(change: &Change) -> Details {
     match change {
-        Change::Key(KeyChange::CreateKey(it)) => of_new_key(it),
+        Change::Key(KeyChange::CreateKey(it)) => new_key_details(it),
         Change::Key(KeyChange::CreateKeyWith(it)) => {
-            [of_new_key(&it.key), of_life(&it.life)].concat()
+            [new_key_details(&it.key), lifecycle_details(&it.life)].concat()
         }
-        Change::Key(KeyChange::UpdateKey(it)) => of_patch(&it.patch),
-        Change::Key(KeyChange::AmendKey(it)) => [of_patch(&it.patch), of_life(&it.life)].concat(),
+        Change::Key(KeyChange::UpdateKey(it)) => patch_details(&it.patch),
+        Change::Key(KeyChange::AmendKey(it)) => {
+            [patch_details(&it.patch), lifecycle_details(&it.life)].concat()
+        }
         Change::Key(KeyChange::StageVersion(it)) => vec![("staged", text(it.0.from.next()))],
         Change::Key(KeyChange::AcceptExposure(_)) => vec![("exposure", text("accepted"))],
         Change::Key(KeyChange::BeginImport(it)) => vec![("import_id", text(it.import_key.id))],
@@ -159,9 +161,9 @@ fn of_change(change: &Change) -> Details {
         Change::Join(JoinChange::RevokeJoinToken(it)) => vec![("join_token", text(it.id))],
         Change::Join(JoinChange::GrantJoins(it)) => vec![("join_token", text(it.token))],
         Change::Kit(KitChange::DropKit(it)) => vec![("kit", text(it.id))],
-        Change::Cluster(change) => of_cluster(change),
+        Change::Cluster(change) => cluster_details(change),
         Change::Audit(AuditChange::PruneAudit(it)) => vec![("before", text(it.before))],
-        Change::Sink(SinkChange::PutSink(it)) => of_sink(it),
+        Change::Sink(SinkChange::PutSink(it)) => sink_details(it),
         Change::Sink(SinkChange::DeleteSink(it)) => vec![("sink", text(&it.id))],
         Change::Witness(WitnessChange::SetWitnesses(it)) => {
             vec![("witnesses", list(it.0.iter().map(|it| &it.vkey)))]
@@ -170,7 +172,7 @@ fn of_change(change: &Change) -> Details {
     }
 }
 
-fn of_new_key(new: &CreateKey) -> Details {
+fn new_key_details(new: &CreateKey) -> Details {
     vec![
         ("algorithm", text(new.algorithm)),
         ("purpose", text(new.purpose)),
@@ -180,7 +182,7 @@ fn of_new_key(new: &CreateKey) -> Details {
     ]
 }
 
-fn of_patch(patch: &KeyPatch) -> Details {
+fn patch_details(patch: &KeyPatch) -> Details {
     vec![
         ("deletion_protection", patch.deletion_protection.and_then(text)),
         ("rotation_period", span(patch.rotation_period.map(Option::unwrap_or_default))),
@@ -188,7 +190,7 @@ fn of_patch(patch: &KeyPatch) -> Details {
 }
 
 /// Returns the audit details of a lifecycle patch. Times are milliseconds since the Unix epoch.
-fn of_life(life: &LifePatch) -> Details {
+fn lifecycle_details(life: &LifecyclePatch) -> Details {
     let (time, length) = (|at: model_types::Time| text(at.0), |it| span(Some(it)));
     vec![
         ("activate_at", edit(life.activate_at, time)),
@@ -214,21 +216,21 @@ fn edit<T>(edit: Edit<T>, write: impl Fn(T) -> Option<String>) -> Option<String>
     }
 }
 
-fn of_sink(put: &PutSink) -> Details {
-    let (kind, place) = put.destination.recorded();
+fn sink_details(put: &PutSink) -> Details {
+    let (kind, address) = put.destination.audit_summary();
     vec![
         ("sink", text(&put.id)),
-        (kind, text(place)),
+        (kind, text(address)),
         ("position", put.position.and_then(text)),
         ("secret", put.key.as_ref().and(text("new"))),
-        ("filter.key", listed(&put.filter.keys)),
-        ("filter.principal", listed(&put.filter.principals)),
-        ("filter.action", listed(&put.filter.actions)),
-        ("filter.outcome", listed(&put.filter.outcomes)),
+        ("filter.key", non_empty_list(&put.filter.keys)),
+        ("filter.principal", non_empty_list(&put.filter.principals)),
+        ("filter.action", non_empty_list(&put.filter.actions)),
+        ("filter.outcome", non_empty_list(&put.filter.outcomes)),
     ]
 }
 
-fn of_cluster(change: &ClusterChange) -> Details {
+fn cluster_details(change: &ClusterChange) -> Details {
     let settings = |it: &SettingsPatch, kek: &KekPolicyPatch| {
         vec![
             ("min_destruction_after", span(it.min_destruction_after)),
@@ -290,7 +292,7 @@ fn of_cluster(change: &ClusterChange) -> Details {
     clippy::wildcard_enum_match_arm,
     reason = "the others say nothing that the change does not"
 )]
-fn of_receipt(receipt: &Receipt) -> Details {
+fn receipt_details(receipt: &Receipt) -> Details {
     match receipt {
         Receipt::Token(token) => vec![("token", text(token.id))],
         Receipt::JoinToken(token) => vec![("join_token", text(token.id))],
@@ -298,9 +300,9 @@ fn of_receipt(receipt: &Receipt) -> Details {
         Receipt::Epoch(epoch) => vec![("epoch", text(epoch.epoch))],
         Receipt::Member(member) => {
             let standing = match member.standing {
-                Standing::Admitted => "admitted",
-                Standing::Cordoned => "cordoned",
-                Standing::Removed => "removed",
+                MembershipState::Admitted => "admitted",
+                MembershipState::Cordoned => "cordoned",
+                MembershipState::Removed => "removed",
             };
             vec![
                 ("node", text(member.node)),
@@ -325,10 +327,10 @@ fn snake_case(name: &str) -> String {
 
 /// Returns the namespace whose auditors must see this change, even though the request was not
 /// addressed to that namespace.
-fn concerned(change: &Change) -> Option<&Namespace> {
+fn affected_namespace(change: &Change) -> Option<&Namespace> {
     if let Change::Access(AccessChange::IssueToken(token)) = change {
         let details = &token.details;
-        return (details.progenitor().is_some() && !details.is_of_cluster)
+        return (details.root_principal().is_some() && !details.is_of_cluster)
             .then_some(&details.namespace);
     }
     if let Change::Namespace(change) = change { change.name() } else { None }

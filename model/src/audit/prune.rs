@@ -4,16 +4,16 @@ use merkle_log::Leaf;
 use model_types::Retention;
 
 use super::change::PruneAudit;
-use super::state::{AuditLog, PruneCause, Pruned};
+use super::state::{AuditLog, PruneCause, PruneRecord};
 use super::{record_keys as at, view};
-use crate::machine::{Applying, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     pub(super) fn prune_audit(
         &mut self,
         mut log: AuditLog,
         &PruneAudit { before, cause }: &PruneAudit,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ApplyError> {
         let size = self.audit_head()?.tree.size();
         if before > size {
             return Err(Reject::Invalid(format!(
@@ -41,13 +41,14 @@ impl<R: Records> Applying<'_, R> {
         {
             let first = first.max(log.minimum);
             if cause != PruneCause::Disk {
-                let why = format!("the {who} still needs leaf {first}: wait for it, or remove it");
-                return Err(Reject::WrongState(why).into());
+                let message =
+                    format!("the {who} still needs leaf {first}: wait for it, or remove it");
+                return Err(Reject::WrongState(message).into());
             }
             leaf.details.push((format!("missed by {who}"), format!("{first}-{}", before - 1)));
         }
         self.append(leaf);
-        (log.minimum, log.pruned) = (before, Some(Pruned { leaf: size, cause }));
+        (log.minimum, log.pruned) = (before, Some(PruneRecord { leaf: size, cause }));
         if cause == PruneCause::Disk {
             self.free_files(&mut log)?;
         }
@@ -55,7 +56,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    pub(super) fn free_files(&self, log: &mut AuditLog) -> Result<(), Stop> {
+    pub(super) fn free_files(&self, log: &mut AuditLog) -> Result<(), ApplyError> {
         let level = self.audit_head()?.segment_level;
         log.kept_from = log.kept_from.max(log.minimum >> level << level);
         Ok(())

@@ -48,7 +48,7 @@ pub struct AuditLog {
     /// Files with leaves below this index may be deleted. It catches up with `minimum` once the
     /// members have cosigned the pruning.
     pub kept_from: u64,
-    pub pruned: Option<Pruned>,
+    pub pruned: Option<PruneRecord>,
     pub log_key: Option<LogKey>,
     /// The size and root that the next checkpoint signs.
     pub marked: Option<(u64, Hash)>,
@@ -84,7 +84,7 @@ impl AuditLog {
 
 /// The most recent pruning of the audit log: its cause, and the leaf that records it.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Pruned {
+pub struct PruneRecord {
     pub leaf: u64,
     pub cause: PruneCause,
 }
@@ -121,7 +121,7 @@ pub struct SignedHead {
 
 /// The newest checkpoint that more than half of the members signed.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Cosigned {
+pub struct CosignedHead {
     pub head: SignedHead,
     /// Each member's ECDSA signature of the checkpoint, made with its identity key.
     pub members: BTreeMap<NodeId, Vec<u8>>,
@@ -175,7 +175,7 @@ pub struct AuditSettingsPatch {
 
 /// A count of an authenticated caller's requests that did not get individual audit leaves.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Counted {
+pub struct RequestTally {
     pub by: Principal,
     pub action: Action,
     pub reason: String,
@@ -185,7 +185,7 @@ pub struct Counted {
 
 /// Identifies a node's last report of request counts, for deduplication and rate limiting.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
-pub(crate) struct Tallied {
+pub(crate) struct LastTally {
     pub(crate) id: [u8; 16],
     pub(crate) strangers_at: Time,
 }

@@ -4,47 +4,53 @@ use merkle_log::{Hash, Subtree};
 use model_types::{Time, TokenId};
 
 use super::record_keys as at;
-use super::state::{AuditHead, AuditLog, AuditMark, AuditSettings, Cosigned};
+use super::state::{AuditHead, AuditLog, AuditMark, AuditSettings, CosignedHead};
 use crate::machine::records::read;
-use crate::machine::{Broken, Records};
+use crate::machine::{Records, StateReadError};
 use crate::{sinks, witnesses};
 
 /// Returns the audit log's tree head, or `None` if the log is not initialized.
-pub fn audit_head(records: &impl Records) -> Result<Option<AuditHead>, Broken> {
+pub fn audit_head(records: &impl Records) -> Result<Option<AuditHead>, StateReadError> {
     read(records, &at::audit_head())
 }
 
-pub fn audit_log(records: &impl Records) -> Result<Option<AuditLog>, Broken> {
+pub fn audit_log(records: &impl Records) -> Result<Option<AuditLog>, StateReadError> {
     read(records, &at::audit_log())
 }
 
-pub fn cosigned(records: &impl Records) -> Result<Option<Cosigned>, Broken> {
+pub fn cosigned(records: &impl Records) -> Result<Option<CosignedHead>, StateReadError> {
     read(records, &at::cosigned())
 }
 
 /// Returns a stored Merkle subtree hash. Hashes are stored for subtrees of at least one segment
 /// file, and for tiles that span several segments.
-pub fn audit_subtree(records: &impl Records, subtree: Subtree) -> Result<Option<Hash>, Broken> {
+pub fn audit_subtree(
+    records: &impl Records,
+    subtree: Subtree,
+) -> Result<Option<Hash>, StateReadError> {
     read(records, &at::audit_subtree(subtree))
 }
 
 /// Returns the audit log's time and total size at the end of a segment file.
-pub fn audit_mark(records: &impl Records, segment: u64) -> Result<Option<AuditMark>, Broken> {
+pub fn audit_mark(
+    records: &impl Records,
+    segment: u64,
+) -> Result<Option<AuditMark>, StateReadError> {
     read(records, &at::audit_mark(segment))
 }
 
 /// Returns when a token last appeared in the audit log, to within a second.
-pub fn token_use(records: &impl Records, id: TokenId) -> Result<Option<Time>, Broken> {
+pub fn token_use(records: &impl Records, id: TokenId) -> Result<Option<Time>, StateReadError> {
     read(records, &at::token_use(id))
 }
 
-pub fn audit_settings(records: &impl Records) -> Result<AuditSettings, Broken> {
+pub fn audit_settings(records: &impl Records) -> Result<AuditSettings, StateReadError> {
     Ok(read(records, &at::audit_settings())?.unwrap_or_default())
 }
 
 /// Returns each sink and witness with the index of the first audit leaf that it still needs. The
 /// labels appear in audit leaves and must not change.
-pub fn leaves_needed(records: &impl Records) -> Result<Vec<(String, u64)>, Broken> {
+pub fn leaves_needed(records: &impl Records) -> Result<Vec<(String, u64)>, StateReadError> {
     let sinks = sinks::view::sinks(records)?
         .into_iter()
         .map(|it| (format!("sink {}", it.id), it.position()));

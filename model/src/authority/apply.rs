@@ -7,13 +7,16 @@ use super::state::{Authority, FormerAuthority, NextAuthority};
 use super::{record_keys as at, view};
 use crate::keys::{self, CreateKey};
 use crate::machine::records::read;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
 /// The longest allowed delay between announcing a new CA and issuing certificates with it.
-const AFTER_MAX: Span = Span::from_hours(24 * 90);
+const ACTIVATION_DELAY_MAX: Span = Span::from_hours(24 * 90);
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_authority(&mut self, change: &AuthorityChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_authority(
+        &mut self,
+        change: &AuthorityChange,
+    ) -> Result<Receipt, ApplyError> {
         match change {
             AuthorityChange::RotateAuthority(it) => {
                 self.rotate_authority(&it.authority, &it.key, it.after)
@@ -30,7 +33,7 @@ impl<R: Records> Applying<'_, R> {
         authority: &Authority,
         key: &CreateKey,
         after: Span,
-    ) -> Result<Receipt, Stop> {
+    ) -> Result<Receipt, ApplyError> {
         self.cluster()?;
         let under_way = self.draft.get(&at::next_authority())?.is_some()
             || self.draft.get(&at::former_authority())?.is_some();
@@ -40,7 +43,7 @@ impl<R: Records> Applying<'_, R> {
             )
             .into());
         }
-        if after > AFTER_MAX {
+        if after > ACTIVATION_DELAY_MAX {
             return Err(
                 Reject::Invalid("the new CA must start issuing within 90 days".into()).into()
             );
@@ -57,12 +60,12 @@ impl<R: Records> Applying<'_, R> {
 
     /// Performs the CA rotation steps that are due: activates the next CA, and drops the previous
     /// one when its trust period ends.
-    fn advance_authority(&mut self) -> Result<Receipt, Stop> {
+    fn advance_authority(&mut self) -> Result<Receipt, ApplyError> {
         let next = read::<NextAuthority>(&self.draft, &at::next_authority())?;
         if let Some(next) = next.filter(|next| next.issues_from <= self.now) {
             let outgoing =
                 view::authority(&self.draft)?.ok_or_else(|| Reject::NotFound("the CA".into()))?;
-            let until = self.now.plus(FormerAuthority::TRUSTED_FOR);
+            let until = self.now.plus(FormerAuthority::TRUST_PERIOD);
             let former = FormerAuthority { authority: outgoing, until };
             self.draft.put(at::authority(), &next.authority);
             self.draft.put(at::former_authority(), &former);
@@ -76,7 +79,7 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Stops trusting the previous CA and destroys its key.
-    fn drop_former_authority(&mut self) -> Result<Receipt, Stop> {
+    fn drop_former_authority(&mut self) -> Result<Receipt, ApplyError> {
         let former = read::<FormerAuthority>(&self.draft, &at::former_authority())?
             .ok_or_else(|| Reject::WrongState("no CA was rotated out".into()))?;
         let key = keys::view::key(&self.draft, &Namespace::system(), &former.authority.key)?;

@@ -35,7 +35,7 @@ impl AuthorityChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::RotateAuthority(_) => true,
             Self::AdvanceAuthority(_) | Self::DropFormerAuthority(_) => false,

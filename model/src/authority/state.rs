@@ -28,5 +28,5 @@ pub struct FormerAuthority {
 impl FormerAuthority {
     /// How long the previous CA stays trusted: a day longer than a node certificate's 30-day
     /// lifetime.
-    pub const TRUSTED_FOR: Span = Span::from_hours(24 * 31);
+    pub const TRUST_PERIOD: Span = Span::from_hours(24 * 31);
 }

@@ -8,19 +8,19 @@ use super::change::{ClusterChange, Initialise, PatchAuditSettings, PatchKeySetti
 use super::settings::{
     KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, SafeguardsPatch, Settings, SettingsPatch,
 };
-use super::state::{Cluster, FORMAT, FORMAT_OLDEST, readable};
+use super::state::{Cluster, FORMAT, FORMAT_OLDEST, check_format_supported};
 use super::{record_keys as at, view};
 use crate::kek::EpochState;
 use crate::keys::KeySettings;
 use crate::machine::records::read;
-use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, StateReadError};
 use crate::members::Member;
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_cluster(&mut self, change: &ClusterChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_cluster(&mut self, change: &ClusterChange) -> Result<Receipt, ApplyError> {
         match change {
             ClusterChange::Initialise(first) => self.initialise(first),
-            ClusterChange::Tick(_) => self.do_what_is_due(),
+            ClusterChange::Tick(_) => self.run_scheduled_transitions(),
             ClusterChange::PatchSettings(patch) => self.patch_settings(&patch.0),
             ClusterChange::PatchKekPolicy(it) => self.patch_kek_policy(&it.settings, &it.kek),
             ClusterChange::SwitchFormat(it) => self.switch_format(it.to),
@@ -42,23 +42,23 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    fn patch_up_to_keys(&mut self, it: &PatchKeySettings) -> Result<Receipt, Stop> {
+    fn patch_up_to_keys(&mut self, it: &PatchKeySettings) -> Result<Receipt, ApplyError> {
         if let Some(period) = it.keys.min_rotation_period.value() {
-            let least = KeySettings::ROTATION_PERIOD_LEAST;
-            bounded("min_rotation_period", period, least, Span::from_hours(24 * 365))?;
+            let min = KeySettings::ROTATION_PERIOD_MIN;
+            check_range("min_rotation_period", period, min, Span::from_hours(24 * 365))?;
         }
         let settings = crate::view::key_settings(&self.draft)?.patched(&it.keys);
         self.draft.put(crate::at::key_settings(), &settings);
         self.patch_up_to_audit(&it.others)
     }
 
-    fn patch_up_to_audit(&mut self, it: &PatchAuditSettings) -> Result<Receipt, Stop> {
+    fn patch_up_to_audit(&mut self, it: &PatchAuditSettings) -> Result<Receipt, ApplyError> {
         self.patch_audit_settings(&it.audit)?;
         self.patch_safeguards(&it.others.safeguards)?;
         self.patch_kek_policy(&it.others.settings, &it.others.kek)
     }
 
-    fn patch_safeguards(&mut self, patch: &SafeguardsPatch) -> Result<(), Stop> {
+    fn patch_safeguards(&mut self, patch: &SafeguardsPatch) -> Result<(), ApplyError> {
         if let Some(listed) = &patch.certificate_names {
             let mut names = view::certificate_names(&self.draft)?.unwrap_or_default();
             names.listed.clone_from(listed);
@@ -70,7 +70,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn initialise(&mut self, first: &Initialise) -> Result<Receipt, Stop> {
+    fn initialise(&mut self, first: &Initialise) -> Result<Receipt, ApplyError> {
         if self.draft.get(&at::cluster())?.is_some() {
             return Err(Reject::Initialised.into());
         }
@@ -98,17 +98,17 @@ impl<R: Records> Applying<'_, R> {
 
     /// Upgrades the state format. An unsupported format stops this replica: rejecting the command
     /// would diverge from replicas that accept it.
-    fn switch_format(&mut self, to: u16) -> Result<Receipt, Stop> {
+    fn switch_format(&mut self, to: u16) -> Result<Receipt, ApplyError> {
         let mut cluster = self.cluster()?;
         if to < cluster.format {
-            let why =
+            let message =
                 format!("format {} is in force and cannot be downgraded to {to}", cluster.format);
-            return Err(Reject::WrongState(why).into());
+            return Err(Reject::WrongState(message).into());
         }
-        readable(to, FORMAT).map_err(|newer| Broken(newer.to_string()))?;
+        check_format_supported(to, FORMAT).map_err(|newer| StateReadError(newer.to_string()))?;
         if to > cluster.format {
             if (cluster.format + 1..=to).contains(&KEK_POLICY_FORMAT) {
-                self.begin_to_count_wraps()?;
+                self.init_wrap_counts()?;
             }
             cluster.format = to;
             self.draft.put(at::cluster(), &cluster);
@@ -116,7 +116,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    fn patch_settings(&mut self, patch: &SettingsPatch) -> Result<Receipt, Stop> {
+    fn patch_settings(&mut self, patch: &SettingsPatch) -> Result<Receipt, ApplyError> {
         self.cluster()?;
         let settings = self.patched_settings(patch)?;
         Ok(Receipt::Settings(Box::new(settings), self.revision))
@@ -126,20 +126,20 @@ impl<R: Records> Applying<'_, R> {
         &mut self,
         settings: &SettingsPatch,
         patch: &KekPolicyPatch,
-    ) -> Result<Receipt, Stop> {
+    ) -> Result<Receipt, ApplyError> {
         let settings = self.patched_settings(settings)?;
         let mut policy = view::kek_policy(&self.draft)?;
         if let Some(period) = patch.rotation_period {
-            let (least, most) = (Span::from_hours(1), Span::from_hours(24 * 3650));
+            let (min, max) = (Span::from_hours(1), Span::from_hours(24 * 3650));
             let never = period == Span(0);
             policy.rotation_period =
-                if never { period } else { bounded("kek_rotation_period", period, least, most)? };
+                if never { period } else { check_range("kek_rotation_period", period, min, max)? };
         }
         if let Some(wraps) = patch.wraps_max {
-            let (least, most) = (KekPolicy::WRAPS_MAX_LEAST, KekPolicy::WRAPS_MAX);
-            if !(least..=most).contains(&wraps) {
-                let why = format!("`kek_wraps_max` must be from {least} to {most}");
-                return Err(Reject::Invalid(why).into());
+            let (min, max) = (KekPolicy::WRAPS_MAX_LOWER_BOUND, KekPolicy::WRAPS_MAX);
+            if !(min..=max).contains(&wraps) {
+                let message = format!("`kek_wraps_max` must be from {min} to {max}");
+                return Err(Reject::Invalid(message).into());
             }
             policy.wraps_max = wraps;
         }
@@ -148,25 +148,29 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::KekPolicy(Box::new(settings), Box::new(policy), self.revision))
     }
 
-    fn patched_settings(&mut self, patch: &SettingsPatch) -> Result<Settings, Stop> {
+    fn patched_settings(&mut self, patch: &SettingsPatch) -> Result<Settings, ApplyError> {
         let mut settings = read::<Settings>(&self.draft, &at::settings())?.unwrap_or_default();
         if let Some(span) = patch.min_destruction_after {
             settings.min_destruction_after =
-                bounded("min_destruction_after", span, Span(0), Span::from_hours(24 * 365))?;
+                check_range("min_destruction_after", span, Span(0), Span::from_hours(24 * 365))?;
         }
         if let Some(span) = patch.idempotency_window {
-            settings.idempotency_window =
-                bounded("idempotency_window", span, Span::from_hours(1), Span::from_hours(24 * 7))?;
+            settings.idempotency_window = check_range(
+                "idempotency_window",
+                span,
+                Span::from_hours(1),
+                Span::from_hours(24 * 7),
+            )?;
         }
         self.draft.put(at::settings(), &settings);
         Ok(settings)
     }
 }
 
-fn bounded(name: &str, span: Span, least: Span, most: Span) -> Result<Span, Reject> {
-    if (least..=most).contains(&span) {
+fn check_range(name: &str, span: Span, min: Span, max: Span) -> Result<Span, Reject> {
+    if (min..=max).contains(&span) {
         return Ok(span);
     }
-    let (least, most) = (least.0 / 1000, most.0 / 1000);
-    Err(Reject::Invalid(format!("`{name}` must be from {least}s to {most}s")))
+    let (min, max) = (min.0 / 1000, max.0 / 1000);
+    Err(Reject::Invalid(format!("`{name}` must be from {min}s to {max}s")))
 }

@@ -14,7 +14,7 @@ use crate::access::{ACCESS_FORMAT, Token};
 use crate::audit::{AUDIT_FORMAT, AuditSettingsPatch};
 use crate::authority::Authority;
 use crate::kek::NewEpoch;
-use crate::keys::{CreateKey, KeySettingsPatch, LIFE_FORMAT};
+use crate::keys::{CreateKey, KeySettingsPatch, LIFECYCLE_FORMAT};
 use crate::machine::changes;
 use crate::members::Member;
 
@@ -45,7 +45,7 @@ impl ClusterChange {
             Self::PatchKekPolicy(_) => 3,
             Self::BeginCertificateNames(_) | Self::PatchSafeguards(_) => SAFEGUARDS_FORMAT,
             Self::PatchAuditSettings(_) => AUDIT_FORMAT,
-            Self::PatchKeySettings(_) => LIFE_FORMAT,
+            Self::PatchKeySettings(_) => LIFECYCLE_FORMAT,
             Self::PatchMinting(_) => ACCESS_FORMAT,
         }
     }
@@ -69,7 +69,7 @@ impl ClusterChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::Initialise(_)
             | Self::Tick(_)

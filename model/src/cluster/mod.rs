@@ -15,4 +15,4 @@ pub use settings::{
     CertificateNames, KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, SAFEGUARDS_FORMAT,
     SafeguardsPatch, Settings, SettingsPatch,
 };
-pub use state::{Cluster, FORMAT, FORMAT_OLDEST, NewerFormat, readable};
+pub use state::{Cluster, FORMAT, FORMAT_OLDEST, NewerFormat, check_format_supported};

@@ -49,7 +49,7 @@ pub struct KekPolicy {
 impl KekPolicy {
     /// The lowest allowed `wraps_max`. With less, the cluster would constantly rotate the KEK and
     /// re-wrap keys.
-    pub const WRAPS_MAX_LEAST: u64 = 100;
+    pub const WRAPS_MAX_LOWER_BOUND: u64 = 100;
     pub const WRAPS_MAX: u64 = 1 << 30;
 }
 

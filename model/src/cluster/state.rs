@@ -36,8 +36,8 @@ pub struct NewerFormat {
 }
 
 /// Fails if the state format `found` is newer than the newest one that the node supports.
-pub fn readable(found: u16, most: u16) -> Result<(), NewerFormat> {
-    if found > most { Err(NewerFormat { found, most }) } else { Ok(()) }
+pub fn check_format_supported(found: u16, max: u16) -> Result<(), NewerFormat> {
+    if found > max { Err(NewerFormat { found, most: max }) } else { Ok(()) }
 }
 
 /// The cluster's identity, active state format, operators and current KEK epochs.

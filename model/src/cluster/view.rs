@@ -6,32 +6,34 @@ use super::record_keys as at;
 use super::settings::{CertificateNames, KekPolicy, Settings};
 use super::state::Cluster;
 use crate::machine::records::read;
-use crate::machine::{Broken, Records};
+use crate::machine::{Records, StateReadError};
 
-pub fn cluster(records: &impl Records) -> Result<Option<Cluster>, Broken> {
+pub fn cluster(records: &impl Records) -> Result<Option<Cluster>, StateReadError> {
     read(records, &at::cluster())
 }
 
-pub fn settings(records: &impl Records) -> Result<Settings, Broken> {
+pub fn settings(records: &impl Records) -> Result<Settings, StateReadError> {
     Ok(read(records, &at::settings())?.unwrap_or_default())
 }
 
 /// Returns the replicated clock: the latest time of any applied command.
-pub fn now(records: &impl Records) -> Result<Time, Broken> {
+pub fn now(records: &impl Records) -> Result<Time, StateReadError> {
     Ok(read(records, &at::clock())?.unwrap_or_default())
 }
 
-pub fn kek_policy(records: &impl Records) -> Result<KekPolicy, Broken> {
+pub fn kek_policy(records: &impl Records) -> Result<KekPolicy, StateReadError> {
     Ok(read(records, &at::kek_policy())?.unwrap_or_default())
 }
 
 /// Returns the names allowed in node certificates, or `None` until a leader has initialized them in
 /// state format 4.
-pub fn certificate_names(records: &impl Records) -> Result<Option<CertificateNames>, Broken> {
+pub fn certificate_names(
+    records: &impl Records,
+) -> Result<Option<CertificateNames>, StateReadError> {
     read(records, &at::certificate_names())
 }
 
 /// Whether the operators declared this a development cluster, which holds no valuable keys.
-pub fn is_development(records: &impl Records) -> Result<bool, Broken> {
+pub fn is_development(records: &impl Records) -> Result<bool, StateReadError> {
     Ok(read(records, &at::development())?.unwrap_or_default())
 }

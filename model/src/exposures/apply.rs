@@ -6,13 +6,16 @@ use super::change::ExposureChange;
 use super::record_keys as at;
 use super::state::Exposure;
 use crate::kek::{self, EpochState, KekEpoch};
-use crate::keys::{self, NextVersion, Progress};
+use crate::keys::{self, BulkRotationProgress, NextVersion};
 use crate::machine::records::read;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
-use crate::members::Standing;
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::members::MembershipState;
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_exposures(&mut self, change: &ExposureChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_exposures(
+        &mut self,
+        change: &ExposureChange,
+    ) -> Result<Receipt, ApplyError> {
         match change {
             ExposureChange::EvictLost(it) => self.evict_lost(it.node, it.keys),
             ExposureChange::RotateExposed(it) => {
@@ -23,12 +26,12 @@ impl<R: Records> Applying<'_, R> {
 
     /// Removes a node whose HSM was lost and records the exposed KEK epochs. If the node was
     /// removed earlier, its epochs are no longer known, so all live epochs count as exposed.
-    fn evict_lost(&mut self, node: NodeId, keys: u64) -> Result<Receipt, Stop> {
+    fn evict_lost(&mut self, node: NodeId, keys: u64) -> Result<Receipt, ApplyError> {
         let member = self.member(node)?;
         if self.draft.get(&at::exposure(node))?.is_some() {
             return Ok(Receipt::Member(Box::new(member)));
         }
-        let departed = member.standing == Standing::Removed;
+        let departed = member.standing == MembershipState::Removed;
         let opens = |epoch: &KekEpoch| match epoch.state {
             EpochState::Distributing | EpochState::Active | EpochState::Draining => {
                 departed || epoch.shares.contains_key(&node) || epoch.acknowledged.contains(&node)
@@ -41,13 +44,13 @@ impl<R: Records> Applying<'_, R> {
             name: member.name.clone(),
             at: self.now,
             epochs: epochs.map(|epoch| epoch.epoch).collect(),
-            rotation: Progress { keys, ..Progress::default() },
+            rotation: BulkRotationProgress { keys, ..BulkRotationProgress::default() },
         };
         self.draft.put(at::exposure(node), &exposure);
         if departed {
             return Ok(Receipt::Member(Box::new(member)));
         }
-        self.set_standing(node, Standing::Removed)
+        self.set_standing(node, MembershipState::Removed)
     }
 
     /// Rotates a batch of exposed keys. Keys that were rotated in the meantime are skipped.
@@ -57,7 +60,7 @@ impl<R: Records> Applying<'_, R> {
         upto: Option<KeyId>,
         passed: u64,
         items: &[NextVersion],
-    ) -> Result<Receipt, Stop> {
+    ) -> Result<Receipt, ApplyError> {
         let record = at::exposure(node);
         let mut exposure = read::<Exposure>(&self.draft, &record)?
             .ok_or_else(|| Reject::NotFound(format!("the exposure of node {node}")))?;
@@ -66,17 +69,17 @@ impl<R: Records> Applying<'_, R> {
         }
         let active = self.cluster()?.active_epoch;
         if exposure.epochs.contains(&active) {
-            let why =
+            let message =
                 format!("KEK epoch {active} is in the lost HSM: the KEK must be rotated first");
-            return Err(Reject::WrongState(why).into());
+            return Err(Reject::WrongState(message).into());
         }
-        self.take_next_versions(active, items)?;
-        self.note_left_out(&exposure.rotation, (upto, passed), |applying, key| {
+        self.rotate_batch(active, items)?;
+        self.record_skipped_rotations(&exposure.rotation, (upto, passed), |applying, key| {
             let (draft, only) = (&applying.draft, std::slice::from_ref(&exposure));
-            let Some(held) = keys::view::version(draft, key.id, key.primary)? else {
+            let Some(stored) = keys::view::version(draft, key.id, key.primary)? else {
                 return Ok(false);
             };
-            Ok(super::view::exposed_at(draft, only, key.id, &held)?.is_some())
+            Ok(super::view::exposed_at(draft, only, key.id, &stored)?.is_some())
         })?;
         exposure.rotation.advance(upto, passed, self.now);
         self.draft.put(record, &exposure);

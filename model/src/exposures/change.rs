@@ -32,7 +32,7 @@ impl ExposureChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::EvictLost(_) | Self::RotateExposed(_) => false,
         }

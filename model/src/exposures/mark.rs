@@ -5,9 +5,9 @@ use model_types::{Epoch, KeyId, Version};
 use super::state::Exposure;
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{Applying, Broken, Records, Stop};
+use crate::machine::{ApplyContext, ApplyError, Records, StateReadError};
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Marks a key version as exposed when it is re-wrapped away from a lost HSM's KEK epoch.
     /// Re-wrapping does not undo the exposure.
     pub(crate) fn mark_exposed(
@@ -16,7 +16,7 @@ impl<R: Records> Applying<'_, R> {
         (from, to): (Epoch, Epoch),
         id: KeyId,
         version: Version,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ApplyError> {
         for exposure in exposures {
             let record = at::exposed(exposure.node, id, version);
             let leaves = exposure.epochs.contains(&from) && !exposure.epochs.contains(&to);
@@ -31,7 +31,7 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Removes a key version's exposure marks when its material is deleted.
-    pub(crate) fn unmark_exposed(&mut self, id: KeyId, version: Version) -> Result<(), Stop> {
+    pub(crate) fn unmark_exposed(&mut self, id: KeyId, version: Version) -> Result<(), ApplyError> {
         for exposure in view::exposures(&self.draft)? {
             let record = at::exposed(exposure.node, id, version);
             if self.draft.get(&record)?.is_some() {
@@ -39,7 +39,7 @@ impl<R: Records> Applying<'_, R> {
                 let count = at::exposed_count(exposure.node);
                 let marked = read::<u64>(&self.draft, &count)?.unwrap_or(0);
                 let left = marked.checked_sub(1).ok_or_else(|| {
-                    Broken(format!(
+                    StateReadError(format!(
                         "the count of versions exposed by node {} is below zero",
                         exposure.node
                     ))

@@ -2,22 +2,22 @@
 
 use model_types::{KeyId, NodeId, Version};
 
-use crate::machine::Broken;
-use crate::machine::tables::{self, key_of, version_of};
+use crate::machine::StateReadError;
+use crate::machine::tables::{self, parse_version_at, record_key};
 
 pub(crate) fn exposure(node: NodeId) -> Vec<u8> {
-    key_of(tables::EXPOSURE, &[&node.0.to_be_bytes()])
+    record_key(tables::EXPOSURE, &[&node.0.to_be_bytes()])
 }
 pub(crate) fn exposed(node: NodeId, id: KeyId, version: Version) -> Vec<u8> {
-    key_of(tables::EXPOSED, &[&node.0.to_be_bytes(), &id.0, &version.0.to_be_bytes()])
+    record_key(tables::EXPOSED, &[&node.0.to_be_bytes(), &id.0, &version.0.to_be_bytes()])
 }
 pub(crate) fn all_exposed(node: NodeId) -> Vec<u8> {
-    key_of(tables::EXPOSED, &[&node.0.to_be_bytes()])
+    record_key(tables::EXPOSED, &[&node.0.to_be_bytes()])
 }
 pub(crate) fn exposed_count(node: NodeId) -> Vec<u8> {
-    key_of(tables::EXPOSED_COUNT, &[&node.0.to_be_bytes()])
+    record_key(tables::EXPOSED_COUNT, &[&node.0.to_be_bytes()])
 }
 /// Extracts the key id and version from the storage key of an exposure mark.
-pub(crate) fn parse_exposed(record: &[u8]) -> Result<(KeyId, Version), Broken> {
-    version_of(record, 9)
+pub(crate) fn parse_exposed(record: &[u8]) -> Result<(KeyId, Version), StateReadError> {
+    parse_version_at(record, 9)
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model_types::{Epoch, NodeId, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::keys::Progress;
+use crate::keys::BulkRotationProgress;
 
 /// A lost HSM. It exposes every key version that is or was wrapped under a KEK it holds. Versions
 /// that are re-wrapped after the loss get a separate marker record.
@@ -17,5 +17,5 @@ pub struct Exposure {
     /// The epochs whose KEK the lost HSM holds or can unwrap.
     pub epochs: BTreeSet<Epoch>,
     /// The progress of rotating every key whose primary version is exposed.
-    pub rotation: Progress,
+    pub rotation: BulkRotationProgress,
 }

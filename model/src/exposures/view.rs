@@ -7,19 +7,19 @@ use super::state::Exposure;
 use crate::kek;
 use crate::keys::KeyVersion;
 use crate::machine::records::{read, table};
-use crate::machine::{Broken, Records, tables};
+use crate::machine::{Records, StateReadError, tables};
 
 /// Returns all lost HSMs, ordered by node id.
-pub fn exposures(records: &impl Records) -> Result<Vec<Exposure>, Broken> {
+pub fn exposures(records: &impl Records) -> Result<Vec<Exposure>, StateReadError> {
     table(records, tables::EXPOSURE)
 }
 
 /// Counts the existing key versions that a lost HSM exposes.
-pub fn count_exposed(records: &impl Records, exposure: &Exposure) -> Result<u64, Broken> {
+pub fn count_exposed(records: &impl Records, exposure: &Exposure) -> Result<u64, StateReadError> {
     let marked = read::<u64>(records, &at::exposed_count(exposure.node))?.unwrap_or(0);
     let mut counted = marked;
     for epoch in &exposure.epochs {
-        counted += kek::view::count_under(records, *epoch)?;
+        counted += kek::view::count_under_epoch(records, *epoch)?;
     }
     Ok(counted)
 }
@@ -27,7 +27,7 @@ pub fn count_exposed(records: &impl Records, exposure: &Exposure) -> Result<u64,
 /// A position in the list of key versions that a lost HSM exposes. Re-wrapped versions sort last,
 /// so a version that is re-wrapped during paging is listed twice rather than missed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct ExposedPlace {
+pub struct ExposureCursor {
     /// The exposed KEK epoch that wraps this version, or `None` if the version has been re-wrapped.
     pub under: Option<Epoch>,
     pub key: KeyId,
@@ -38,9 +38,9 @@ pub struct ExposedPlace {
 pub fn exposed(
     records: &impl Records,
     exposure: &Exposure,
-    after: Option<ExposedPlace>,
+    after: Option<ExposureCursor>,
     limit: usize,
-) -> Result<Vec<ExposedPlace>, Broken> {
+) -> Result<Vec<ExposureCursor>, StateReadError> {
     let mut found = Vec::new();
     let stages = exposure.epochs.iter().copied().map(Some).chain([None]);
     let reached = after.map(|after| after.under);
@@ -62,7 +62,7 @@ pub fn exposed(
                 Some(_) => kek::record_keys::parse_under(&record)?,
                 None => at::parse_exposed(&record)?,
             };
-            found.push(ExposedPlace { under, key, version });
+            found.push(ExposureCursor { under, key, version });
         }
     }
     Ok(found)
@@ -73,13 +73,13 @@ pub fn exposed_at(
     records: &impl Records,
     exposures: &[Exposure],
     key: KeyId,
-    held: &KeyVersion,
-) -> Result<Option<Time>, Broken> {
-    let Some(wrapped) = &held.wrapped else { return Ok(None) };
+    stored: &KeyVersion,
+) -> Result<Option<Time>, StateReadError> {
+    let Some(wrapped) = &stored.wrapped else { return Ok(None) };
     let mut since = None;
     for exposure in exposures {
         let exposed = exposure.epochs.contains(&wrapped.epoch)
-            || records.get(&at::exposed(exposure.node, key, held.version))?.is_some();
+            || records.get(&at::exposed(exposure.node, key, stored.version))?.is_some();
         if exposed && since.is_none_or(|since| exposure.at < since) {
             since = Some(exposure.at);
         }

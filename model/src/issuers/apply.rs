@@ -4,37 +4,41 @@ use model_types::Name;
 use model_types::limits::{CHAIN_PART_BYTES, ISSUER_BYTES_MAX, ISSUERS_MAX};
 use trust::encode;
 
-use super::change::{Fetch, IssuerChange, NoteKeys, PutIssuer};
-use super::state::{Issuer, IssuerBody, KeysFetched};
+use super::change::{IssuerChange, JwksFetchAttempt, NoteKeys, PutIssuer};
+use super::state::{Issuer, IssuerBody, JwksFetchStatus};
 use super::{record_keys as at, view};
-use crate::access::Put;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::access::PutOutcome;
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_issuers(&mut self, change: &IssuerChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_issuers(&mut self, change: &IssuerChange) -> Result<Receipt, ApplyError> {
         self.access()?;
         let before = view::issuer(&self.draft, change.name())?;
         let missing = || Reject::NotFound(format!("the issuer {}", change.name()));
         match change {
             IssuerChange::PutIssuer(it) => return self.put_issuer(it, before),
             IssuerChange::DeleteIssuer(it) => {
-                Reject::unless_expected(it.expected, Some(before.ok_or_else(missing)?.revision))?;
+                Reject::check_revision(it.expected, Some(before.ok_or_else(missing)?.revision))?;
                 self.remove_issuer(&it.name)?;
             }
-            IssuerChange::NoteKeys(it) => self.note_keys(it, before.ok_or_else(missing)?)?,
+            IssuerChange::NoteKeys(it) => self.record_keys(it, before.ok_or_else(missing)?)?,
         }
         Ok(Receipt::Done)
     }
 
-    pub(crate) fn drop_issuers(&mut self) -> Result<(), Stop> {
+    pub(crate) fn drop_issuers(&mut self) -> Result<(), ApplyError> {
         view::issuers(&self.draft)?.iter().try_for_each(|issuer| self.remove_issuer(&issuer.name))
     }
 
     /// Creates or replaces an issuer. An identical configuration is a no-op, so declarative tools
     /// can reapply it without ending sessions.
-    fn put_issuer(&mut self, put: &PutIssuer, before: Option<Issuer>) -> Result<Receipt, Stop> {
+    fn put_issuer(
+        &mut self,
+        put: &PutIssuer,
+        before: Option<Issuer>,
+    ) -> Result<Receipt, ApplyError> {
         let PutIssuer { name, config, keys, fetch, expected } = put.clone();
-        Reject::unless_expected(expected, before.as_ref().map(|it| it.revision))?;
+        Reject::check_revision(expected, before.as_ref().map(|it| it.revision))?;
         let is_new = before.is_none();
         if is_new && view::issuers(&self.draft)?.len() >= ISSUERS_MAX {
             return Err(Reject::QuotaExceeded(format!("issuers: at most {ISSUERS_MAX}")).into());
@@ -54,11 +58,11 @@ impl<R: Records> Applying<'_, R> {
                 self.write_issuer(issuer, &IssuerBody { config, keys: keys.unwrap_or_default() })?
             }
         };
-        fetch.map_or(Ok(()), |fetch| self.note_fetch(&name, fetch))?;
-        Ok(Receipt::Put(Put { revision, is_new }))
+        fetch.map_or(Ok(()), |fetch| self.record_fetch(&name, fetch))?;
+        Ok(Receipt::Put(PutOutcome { revision, is_new }))
     }
 
-    fn note_keys(&mut self, note: &NoteKeys, issuer: Issuer) -> Result<(), Stop> {
+    fn record_keys(&mut self, note: &NoteKeys, issuer: Issuer) -> Result<(), ApplyError> {
         if issuer.configured != note.configured {
             return Err(Reject::WrongState(
                 "the issuer changed at the same time, try again".into(),
@@ -69,14 +73,20 @@ impl<R: Records> Applying<'_, R> {
             let body = IssuerBody { keys, ..view::issuer_body(&self.draft, &issuer)? };
             self.write_issuer(issuer, &body)?;
         }
-        self.note_fetch(&note.name, note.fetch.clone())
+        self.record_fetch(&note.name, note.fetch.clone())
     }
 
-    fn note_fetch(&mut self, name: &Name, Fetch { by, error }: Fetch) -> Result<(), Stop> {
-        let before = view::keys_fetched(&self.draft, name)?.succeeded_at;
+    fn record_fetch(
+        &mut self,
+        name: &Name,
+        JwksFetchAttempt { by, error }: JwksFetchAttempt,
+    ) -> Result<(), ApplyError> {
+        let before = view::jwks_fetch_status(&self.draft, name)?.succeeded_at;
         let succeeded_at = if error.is_none() { Some(self.now) } else { before };
-        self.draft
-            .put(at::fetched(name), &KeysFetched { succeeded_at, tried_at: self.now, by, error });
+        self.draft.put(
+            at::fetched(name),
+            &JwksFetchStatus { succeeded_at, tried_at: self.now, by, error },
+        );
         Ok(())
     }
 
@@ -84,14 +94,14 @@ impl<R: Records> Applying<'_, R> {
         &mut self,
         issuer: Issuer,
         body: &IssuerBody,
-    ) -> Result<model_types::Revision, Stop> {
+    ) -> Result<model_types::Revision, ApplyError> {
         let bytes = encode(body);
         if bytes.len() > ISSUER_BYTES_MAX {
-            let why = format!(
+            let message = format!(
                 "the issuer takes {} bytes, but must take at most {ISSUER_BYTES_MAX}",
                 bytes.len()
             );
-            return Err(Reject::Invalid(why).into());
+            return Err(Reject::Invalid(message).into());
         }
         self.remove_parts(&issuer.name)?;
         for (number, part) in (0..=u8::MAX).zip(bytes.chunks(CHAIN_PART_BYTES)) {
@@ -101,13 +111,13 @@ impl<R: Records> Applying<'_, R> {
         Ok(self.revision)
     }
 
-    fn remove_issuer(&mut self, name: &Name) -> Result<(), Stop> {
+    fn remove_issuer(&mut self, name: &Name) -> Result<(), ApplyError> {
         self.draft.remove(at::issuer(name));
         self.draft.remove(at::fetched(name));
         self.remove_parts(name)
     }
 
-    fn remove_parts(&mut self, name: &Name) -> Result<(), Stop> {
+    fn remove_parts(&mut self, name: &Name) -> Result<(), ApplyError> {
         for (record, _) in self.draft.scan(&at::parts(name), None, u8::MAX.into())? {
             self.draft.remove(record);
         }

@@ -5,15 +5,15 @@ use model_types::{Name, NodeId, Revision};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::state::{ISSUER_OPTIONS_FORMAT, IssuerConfig, Vouches};
-use crate::access::{ACCESS_FORMAT, Put};
+use super::state::{CredentialRules, ISSUER_OPTIONS_FORMAT, IssuerConfig};
+use crate::access::{ACCESS_FORMAT, PutOutcome};
 use crate::machine::changes;
-use crate::machine::details::{Details, listed, span, text};
+use crate::machine::details::{Details, non_empty_list, span, text};
 
 changes! {
     /// A change to a credential issuer.
     IssuerChange {
-        PutIssuer -> Put,
+        PutIssuer -> PutOutcome,
         DeleteIssuer -> (),
         NoteKeys -> (),
     }
@@ -24,8 +24,8 @@ impl IssuerChange {
     pub(crate) fn format(&self) -> u16 {
         let Self::PutIssuer(put) = self else { return ACCESS_FORMAT };
         match put.config.vouches {
-            Vouches::Jwts(_) | Vouches::Certificates(_) => ACCESS_FORMAT,
-            Vouches::JwtsWithOptions(..) => ISSUER_OPTIONS_FORMAT,
+            CredentialRules::Jwts(_) | CredentialRules::Certificates(_) => ACCESS_FORMAT,
+            CredentialRules::JwtsWithOptions(..) => ISSUER_OPTIONS_FORMAT,
         }
     }
 
@@ -38,7 +38,7 @@ impl IssuerChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::PutIssuer(_) | Self::NoteKeys(_))
     }
 
@@ -52,49 +52,49 @@ impl IssuerChange {
 
     pub(crate) fn details(&self) -> Details {
         let (mut details, keys) = match self {
-            Self::PutIssuer(it) => (of_config(&it.config), &it.keys),
+            Self::PutIssuer(it) => (config_details(&it.config), &it.keys),
             Self::DeleteIssuer(_) => (Vec::new(), &None),
             Self::NoteKeys(it) => (Vec::new(), &it.keys),
         };
         let named =
             |key: &JwtKey| format!("{}:{}", key.kid.as_deref().unwrap_or(""), hash(&key.public));
         details.insert(0, ("issuer", text(self.name())));
-        details.push(("keys", listed(keys.iter().flatten().map(named))));
+        details.push(("keys", non_empty_list(keys.iter().flatten().map(named))));
         details
     }
 }
 
-fn of_config(config: &IssuerConfig) -> Details {
+fn config_details(config: &IssuerConfig) -> Details {
     let patterns = config.patterns.iter().map(|(pattern, group)| format!("{pattern}={group}"));
     let common = vec![
         ("kind", text(config.kind)),
         ("subject.type", text(config.subject_type)),
-        ("groups.patterns", listed(patterns)),
+        ("groups.patterns", non_empty_list(patterns)),
     ];
     let own = match &config.vouches {
-        Vouches::Jwts(it) | Vouches::JwtsWithOptions(it, _) => vec![
+        CredentialRules::Jwts(it) | CredentialRules::JwtsWithOptions(it, _) => vec![
             ("url", text(&it.rules.url)),
             ("jwks_url", it.fetching.as_ref().and_then(|it| it.jwks_url.clone())),
-            ("audiences", listed(&it.rules.audiences)),
-            ("algorithms", listed(&it.rules.algorithms)),
+            ("audiences", non_empty_list(&it.rules.audiences)),
+            ("algorithms", non_empty_list(&it.rules.algorithms)),
             ("max_age", span(Some(it.rules.max_age))),
             ("subject.claim", text(&it.rules.subject_claim)),
             ("groups.claim", it.rules.groups_claim.clone()),
-            ("mfa.amr", listed(&it.rules.mfa_amr)),
-            ("mfa.acr", listed(&it.rules.mfa_acr)),
+            ("mfa.amr", non_empty_list(&it.rules.mfa_amr)),
+            ("mfa.acr", non_empty_list(&it.rules.mfa_acr)),
             ("review", text(it.review)),
         ],
-        Vouches::Certificates(it) => vec![
-            ("roots", listed(it.roots.iter().map(|root| hash(root)))),
+        CredentialRules::Certificates(it) => vec![
+            ("roots", non_empty_list(it.roots.iter().map(|root| hash(root)))),
             ("subject.from", text(it.subject_from)),
             ("trust_domain", it.trust_domain.clone()),
         ],
     };
     let mut details = [common, own].concat();
-    if let Vouches::JwtsWithOptions(_, options) = &config.vouches {
+    if let CredentialRules::JwtsWithOptions(_, options) = &config.vouches {
         details.extend([
             ("options.require_groups", text(options.require_groups)),
-            ("options.groups_filter", listed(&options.groups_filter)),
+            ("options.groups_filter", non_empty_list(&options.groups_filter)),
             ("options.require_verified_email", options.require_verified_email.and_then(text)),
         ]);
     }
@@ -113,13 +113,13 @@ pub struct PutIssuer {
     /// The issuer's verification keys, or `None` if fetching them failed. The stored keys are then
     /// kept, unless the configuration changes.
     pub keys: Option<Vec<JwtKey>>,
-    pub fetch: Option<Fetch>,
+    pub fetch: Option<JwksFetchAttempt>,
     pub expected: Option<Revision>,
 }
 
 /// The result of one attempt to fetch an issuer's JWKS.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Fetch {
+pub struct JwksFetchAttempt {
     pub by: NodeId,
     pub error: Option<String>,
 }
@@ -138,5 +138,5 @@ pub struct NoteKeys {
     pub configured: Revision,
     /// The fetched keys, or `None` if they are unchanged or the fetch failed.
     pub keys: Option<Vec<JwtKey>>,
-    pub fetch: Fetch,
+    pub fetch: JwksFetchAttempt,
 }

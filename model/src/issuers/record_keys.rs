@@ -2,18 +2,18 @@
 
 use model_types::Name;
 
-use crate::machine::tables::{self, key_of};
+use crate::machine::tables::{self, record_key};
 
 pub(super) fn issuer(name: &Name) -> Vec<u8> {
-    key_of(tables::ISSUER, &[name.as_bytes()])
+    record_key(tables::ISSUER, &[name.as_bytes()])
 }
 
 /// The prefix of the chunks that store an issuer's configuration and keys. A full key adds the
 /// chunk number.
 pub(super) fn parts(name: &Name) -> Vec<u8> {
-    key_of(tables::ISSUER_PART, &[name.as_bytes(), &[0]])
+    record_key(tables::ISSUER_PART, &[name.as_bytes(), &[0]])
 }
 
 pub(super) fn fetched(name: &Name) -> Vec<u8> {
-    key_of(tables::ISSUER_FETCH, &[name.as_bytes()])
+    record_key(tables::ISSUER_FETCH, &[name.as_bytes()])
 }

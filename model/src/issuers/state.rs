@@ -36,12 +36,12 @@ pub struct IssuerConfig {
     pub kind: IssuerKind,
     pub subject_type: SubjectType,
     pub patterns: GroupPatterns,
-    pub vouches: Vouches,
+    pub vouches: CredentialRules,
 }
 
 /// The type of credential that an issuer provides, with the rules for verifying it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub enum Vouches {
+pub enum CredentialRules {
     Jwts(Box<JwtIssuer>),
     Certificates(CertificateRules),
     /// A JWT issuer with extra options. Requires state format [`ISSUER_OPTIONS_FORMAT`].
@@ -52,7 +52,7 @@ pub enum Vouches {
 pub struct JwtIssuer {
     pub rules: JwtRules,
     /// How to fetch the issuer's JWKS. `None` if the keys were supplied directly or are not needed.
-    pub fetching: Option<Fetching>,
+    pub fetching: Option<JwksFetchConfig>,
     pub ca_pem: Option<String>,
     /// Whether tokens are verified with the Kubernetes `TokenReview` API. Such tokens are only
     /// accepted at login.
@@ -63,7 +63,7 @@ pub struct JwtIssuer {
 
 /// Where and how often to fetch an issuer's JWKS, and how long stale keys stay usable.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Fetching {
+pub struct JwksFetchConfig {
     pub jwks_url: Option<String>,
     pub refresh: Span,
     pub stale_for: Span,
@@ -72,7 +72,7 @@ pub struct Fetching {
 /// The status of fetching an issuer's JWKS. `succeeded_at` only increases, so an update never
 /// invalidates an earlier access decision.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct KeysFetched {
+pub struct JwksFetchStatus {
     pub succeeded_at: Option<Time>,
     pub tried_at: Time,
     pub by: NodeId,
@@ -82,17 +82,21 @@ pub struct KeysFetched {
 impl IssuerConfig {
     pub fn jwts(&self) -> Option<&JwtIssuer> {
         match &self.vouches {
-            Vouches::Jwts(jwts) | Vouches::JwtsWithOptions(jwts, _) => Some(jwts),
-            Vouches::Certificates(_) => None,
+            CredentialRules::Jwts(jwts) | CredentialRules::JwtsWithOptions(jwts, _) => Some(jwts),
+            CredentialRules::Certificates(_) => None,
         }
     }
 
     pub fn options(&self) -> &JwtOptions {
         static DEFAULT: LazyLock<JwtOptions> = LazyLock::new(JwtOptions::default);
-        if let Vouches::JwtsWithOptions(_, options) = &self.vouches { options } else { &DEFAULT }
+        if let CredentialRules::JwtsWithOptions(_, options) = &self.vouches {
+            options
+        } else {
+            &DEFAULT
+        }
     }
 
-    pub fn fetching(&self) -> Option<&Fetching> {
+    pub fn fetching(&self) -> Option<&JwksFetchConfig> {
         self.jwts()?.fetching.as_ref()
     }
 }

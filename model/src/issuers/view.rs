@@ -3,24 +3,27 @@
 use model_types::Name;
 
 use super::record_keys as at;
-use super::state::{Issuer, IssuerBody, KeysFetched};
+use super::state::{Issuer, IssuerBody, JwksFetchStatus};
 use crate::machine::records::{parse, range, read, table};
-use crate::machine::{Broken, Records, tables};
+use crate::machine::{Records, StateReadError, tables};
 
-pub fn issuer(records: &impl Records, name: &Name) -> Result<Option<Issuer>, Broken> {
+pub fn issuer(records: &impl Records, name: &Name) -> Result<Option<Issuer>, StateReadError> {
     read(records, &at::issuer(name))
 }
 
 /// Returns all issuers, ordered by name.
-pub fn issuers(records: &impl Records) -> Result<Vec<Issuer>, Broken> {
+pub fn issuers(records: &impl Records) -> Result<Vec<Issuer>, StateReadError> {
     table(records, tables::ISSUER)
 }
 
-pub fn issuer_body(records: &impl Records, issuer: &Issuer) -> Result<IssuerBody, Broken> {
+pub fn issuer_body(records: &impl Records, issuer: &Issuer) -> Result<IssuerBody, StateReadError> {
     let prefix = at::parts(&issuer.name);
     parse(&prefix, &range::<Vec<u8>>(records, &prefix, None, u8::MAX.into())?.concat())
 }
 
-pub fn keys_fetched(records: &impl Records, name: &Name) -> Result<KeysFetched, Broken> {
+pub fn jwks_fetch_status(
+    records: &impl Records,
+    name: &Name,
+) -> Result<JwksFetchStatus, StateReadError> {
     Ok(read(records, &at::fetched(name))?.unwrap_or_default())
 }

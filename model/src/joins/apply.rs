@@ -2,21 +2,21 @@
 //! advance.
 
 use model_types::{NodeId, TokenId};
-use trust::{AdmissionGrant, GrantStatement, Signature, Statement, decode};
+use trust::{AdmissionGrant, GrantStatement, MemberStatement, Signature, decode};
 
 use super::change::{CreateJoinToken, JoinChange};
 use super::record_keys as at;
 use super::state::{Enrolment, Join, JoinStatus, JoinToken};
 use crate::machine::records::read;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
-use crate::members::{Member, Standing};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::members::{Member, MembershipState};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_joins(&mut self, change: &JoinChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_joins(&mut self, change: &JoinChange) -> Result<Receipt, ApplyError> {
         match change {
             JoinChange::CreateJoinToken(new) => self.create_join_token(new),
-            JoinChange::RequestJoin(asked) => self.request_join(asked),
-            JoinChange::ApplyToJoin(asked) => self.apply_to_join(&asked.0),
+            JoinChange::RequestJoin(request) => self.request_join(request),
+            JoinChange::ApplyToJoin(request) => self.apply_to_join(&request.0),
             JoinChange::ApproveJoin(it) => {
                 self.approve_join(it.node, &it.statement, &it.signatures)
             }
@@ -28,7 +28,7 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    fn create_join_token(&mut self, new: &CreateJoinToken) -> Result<Receipt, Stop> {
+    fn create_join_token(&mut self, new: &CreateJoinToken) -> Result<Receipt, ApplyError> {
         self.cluster()?;
         if self.draft.get(&at::join_token(new.id))?.is_some() {
             return Err(Reject::AlreadyExists(format!("the join token {}", new.id)).into());
@@ -55,22 +55,22 @@ impl<R: Records> Applying<'_, R> {
         node: NodeId,
         statement: &[u8],
         signatures: &[Signature],
-    ) -> Result<Receipt, Stop> {
+    ) -> Result<Receipt, ApplyError> {
         let record = at::join_request(node);
         let mut join = read::<Join>(&self.draft, &record)?
             .ok_or_else(|| Reject::NotFound(format!("the join of node {node}")))?;
         if join.status == JoinStatus::Approved {
             return Err(Reject::WrongState("the join is approved already".into()).into());
         }
-        if decode::<Statement>(statement).ok().as_ref() != Some(&join.statement) {
+        if decode::<MemberStatement>(statement).ok().as_ref() != Some(&join.statement) {
             return Err(Reject::Invalid("the statement is not about this node".into()).into());
         }
         // Remove the replaced member in the same command, so that the replacement is atomic.
         let known = read::<Enrolment>(&self.draft, &at::enrolment(node))?;
         if let Some(replaced) = known.and_then(|known| known.replaces)
-            && self.member(replaced)?.standing != Standing::Removed
+            && self.member(replaced)?.standing != MembershipState::Removed
         {
-            self.set_standing(replaced, Standing::Removed)?;
+            self.set_standing(replaced, MembershipState::Removed)?;
         }
         join.status = JoinStatus::Approved;
         self.draft.put(record, &join);
@@ -83,7 +83,7 @@ impl<R: Records> Applying<'_, R> {
             peer_address: join.peer_address.clone(),
             zone: join.zone.clone(),
             role: join.role,
-            standing: Standing::Admitted,
+            standing: MembershipState::Admitted,
             joined_at: self.now,
         };
         self.put_member(&member)
@@ -97,19 +97,23 @@ impl<R: Records> Applying<'_, R> {
         node: NodeId,
         statement: &[u8],
         signatures: &[Signature],
-    ) -> Result<Receipt, Stop> {
+    ) -> Result<Receipt, ApplyError> {
         let join = read::<Join>(&self.draft, &at::join_request(node))?
             .ok_or_else(|| Reject::NotFound(format!("the join of node {node}")))?;
         let grant = read::<AdmissionGrant>(&self.draft, &at::grant(join.token))?
             .and_then(|grant| decode::<GrantStatement>(&grant.statement).ok())
             .ok_or(Reject::JoinRefused)?;
-        if grant.expires_at <= self.now || !grant.fits(&join.statement.name) {
+        if grant.expires_at <= self.now || !grant.allows_name(&join.statement.name) {
             return Err(Reject::JoinRefused.into());
         }
         self.approve_join(node, statement, signatures)
     }
 
-    fn grant_joins(&mut self, token: TokenId, grant: &AdmissionGrant) -> Result<Receipt, Stop> {
+    fn grant_joins(
+        &mut self,
+        token: TokenId,
+        grant: &AdmissionGrant,
+    ) -> Result<Receipt, ApplyError> {
         let cluster = self.cluster()?;
         let allowed = read::<JoinToken>(&self.draft, &at::join_token(token))?
             .ok_or_else(|| Reject::NotFound(format!("the join token {token}")))?;
@@ -124,12 +128,12 @@ impl<R: Records> Applying<'_, R> {
             && statement.role == allowed.role
             && statement.uses >= allowed.uses_left;
         if !same {
-            let why = "the grant must have the same limits as its join token";
-            return Err(Reject::Invalid(why.into()).into());
+            let message = "the grant must have the same limits as its join token";
+            return Err(Reject::Invalid(message.into()).into());
         }
         let record = at::grant(token);
         match read::<AdmissionGrant>(&self.draft, &record)? {
-            Some(held) if held == *grant => {}
+            Some(stored) if stored == *grant => {}
             Some(_) => {
                 return Err(Reject::AlreadyExists(format!("a grant for {token}")).into());
             }
@@ -138,7 +142,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    fn revoke_join_token(&mut self, id: TokenId) -> Result<Receipt, Stop> {
+    fn revoke_join_token(&mut self, id: TokenId) -> Result<Receipt, ApplyError> {
         let record = at::join_token(id);
         if self.draft.get(&record)?.is_none() {
             return Err(Reject::NotFound(format!("the join token {id}")).into());

@@ -47,7 +47,7 @@ impl JoinChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::CreateJoinToken(_)
             | Self::RequestJoin(_)
@@ -88,11 +88,11 @@ pub struct RequestJoin {
 /// Records the join request of a node whose HSM has passed the leader's challenge. The node may
 /// replace an existing member.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub struct ApplyToJoin(pub Application);
+pub struct ApplyToJoin(pub JoinApplication);
 
 /// The join request of a node whose HSM has passed the leader's proof-of-possession challenge.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub struct Application {
+pub struct JoinApplication {
     pub token: TokenId,
     /// The digest of the join token's secret. The request is rejected unless it matches.
     pub digest: [u8; 32],

@@ -8,7 +8,7 @@ mod state;
 pub(crate) mod view;
 
 pub use change::{
-    AdmitGranted, Application, ApplyToJoin, ApproveJoin, CreateJoinToken, GrantJoins, JoinChange,
-    RequestJoin, RevokeJoinToken,
+    AdmitGranted, ApplyToJoin, ApproveJoin, CreateJoinToken, GrantJoins, JoinApplication,
+    JoinChange, RequestJoin, RevokeJoinToken,
 };
 pub use state::{ENROLMENT_FORMAT, Enrolment, Join, JoinStatus, JoinToken};

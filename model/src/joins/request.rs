@@ -1,115 +1,127 @@
 //! Validates and records the join requests of new nodes.
 
 use model_types::NodeId;
-use trust::{Statement, decode};
+use trust::{MemberStatement, decode};
 
-use super::change::{Application, RequestJoin};
+use super::change::{JoinApplication, RequestJoin};
 use super::state::{Enrolment, Join, JoinStatus, JoinToken};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
-use crate::members::{self, Member, Standing};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
+use crate::members::{self, Member, MembershipState};
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Handles a legacy join request (before state format 3), which has no HSM challenge and cannot
     /// replace a member.
-    pub(super) fn request_join(&mut self, asked: &RequestJoin) -> Result<Receipt, Stop> {
-        let asked = Application {
-            token: asked.token,
-            digest: asked.digest,
-            name: asked.name.clone(),
-            enrolment: asked.enrolment.clone(),
-            identity: asked.identity.clone(),
-            api_address: asked.api_address.clone(),
-            peer_address: asked.peer_address.clone(),
-            zone: asked.zone.clone(),
+    pub(super) fn request_join(&mut self, request: &RequestJoin) -> Result<Receipt, ApplyError> {
+        let request = JoinApplication {
+            token: request.token,
+            digest: request.digest,
+            name: request.name.clone(),
+            enrolment: request.enrolment.clone(),
+            identity: request.identity.clone(),
+            api_address: request.api_address.clone(),
+            peer_address: request.peer_address.clone(),
+            zone: request.zone.clone(),
             replaces: None,
             proved_to: NodeId::default(),
         };
         self.cluster()?;
         let mut joins = self.joins()?;
         // A node that retries after a lost response gets the same node id.
-        let again = joins.iter().position(|join| asked.is_of(join));
-        let allowed = self.allowed(&asked)?;
-        if let Some(position) = again {
+        let previous = joins.iter().position(|join| request.is_retry_of(join));
+        let join_token = self.verify_join_token(&request)?;
+        if let Some(position) = previous {
             return Ok(Receipt::Join(Box::new(joins.swap_remove(position))));
         }
-        self.fits(&asked, &allowed)?;
+        self.check_token_limits(&request, &join_token)?;
         let members = members::view::present_members(&self.draft)?;
-        let taken = members.iter().any(|member| member.name == asked.name)
-            || joins.iter().any(|join| join.statement.name == asked.name);
+        let taken = members.iter().any(|member| member.name == request.name)
+            || joins.iter().any(|join| join.statement.name == request.name);
         if taken {
-            return Err(Reject::AlreadyExists(format!("the node {}", asked.name)).into());
+            return Err(Reject::AlreadyExists(format!("the node {}", request.name)).into());
         }
-        if members.iter().any(|member| asked.shares_a_key(member))
-            || joins.iter().any(|join| asked.has_a_key_of(&join.statement))
+        if members.iter().any(|member| request.shares_a_key(member))
+            || joins.iter().any(|join| request.has_a_key_of(&join.statement))
         {
-            return Err(slot_is_taken());
+            return Err(duplicate_keys_error());
         }
-        self.put_join(asked, allowed)
+        self.put_join(request, join_token)
     }
 
-    pub(super) fn apply_to_join(&mut self, asked: &Application) -> Result<Receipt, Stop> {
-        let allowed = self.allowed(asked)?;
-        let (mut pending, mut again) = (Vec::new(), None);
+    pub(super) fn apply_to_join(
+        &mut self,
+        request: &JoinApplication,
+    ) -> Result<Receipt, ApplyError> {
+        let join_token = self.verify_join_token(request)?;
+        let (mut pending, mut previous) = (Vec::new(), None);
         for join in self.joins()? {
             let known = read::<Enrolment>(&self.draft, &at::enrolment(join.node))?;
-            if asked.is_of(&join) && asked.replaces == known.and_then(|known| known.replaces) {
-                again = Some(join);
+            if request.is_retry_of(&join)
+                && request.replaces == known.and_then(|known| known.replaces)
+            {
+                previous = Some(join);
             } else if join.status == JoinStatus::AwaitingApproval {
                 pending.push(join);
             }
         }
-        if let Some(join) = again {
+        if let Some(join) = previous {
             return Ok(Receipt::Join(Box::new(join)));
         }
-        self.fits(asked, &allowed)?;
+        self.check_token_limits(request, &join_token)?;
         let mut members = members::view::present_members(&self.draft)?;
-        if let Some(replaced) = asked.replaces {
+        if let Some(replaced) = request.replaces {
             let position = members.iter().position(|member| member.node == replaced);
             let Some(position) = position else {
                 return Err(Reject::NotFound(format!("node {replaced}")).into());
             };
             let member = members.swap_remove(position);
-            if member.name != asked.name {
+            if member.name != request.name {
                 let Member { name, .. } = member;
-                let why = format!("node {replaced} is {name}, not {}", asked.name);
-                return Err(Reject::WrongState(why).into());
+                let message = format!("node {replaced} is {name}, not {}", request.name);
+                return Err(Reject::WrongState(message).into());
             }
         }
-        if members.iter().any(|member| member.name == asked.name) {
-            return Err(Reject::AlreadyExists(format!("the node {}", asked.name)).into());
+        if members.iter().any(|member| member.name == request.name) {
+            return Err(Reject::AlreadyExists(format!("the node {}", request.name)).into());
         }
         // Two members that share an HSM slot would count as two copies of the KEK, but would be
         // lost together.
-        if members.iter().any(|member| asked.shares_a_key(member)) {
-            return Err(slot_is_taken());
+        if members.iter().any(|member| request.shares_a_key(member)) {
+            return Err(duplicate_keys_error());
         }
         // A new request replaces a pending one with the same name or keys, because a node may lose
         // its HSM before it is admitted.
         for join in pending {
-            if join.statement.name == asked.name || asked.has_a_key_of(&join.statement) {
+            if join.statement.name == request.name || request.has_a_key_of(&join.statement) {
                 self.draft.remove(at::join_request(join.node));
                 self.draft.remove(at::enrolment(join.node));
             }
         }
-        let enrolment =
-            Enrolment { replaces: asked.replaces, proved_to: asked.proved_to, proved_at: self.now };
-        let receipt = self.put_join(asked.clone(), allowed)?;
+        let enrolment = Enrolment {
+            replaces: request.replaces,
+            proved_to: request.proved_to,
+            proved_at: self.now,
+        };
+        let receipt = self.put_join(request.clone(), join_token)?;
         if let Receipt::Join(join) = &receipt {
             self.draft.put(at::enrolment(join.node), &enrolment);
         }
         Ok(receipt)
     }
 
-    fn allowed(&self, asked: &Application) -> Result<JoinToken, Stop> {
-        Ok(read::<JoinToken>(&self.draft, &at::join_token(asked.token))?
-            .filter(|allowed| allowed.digest == asked.digest)
+    fn verify_join_token(&self, request: &JoinApplication) -> Result<JoinToken, ApplyError> {
+        Ok(read::<JoinToken>(&self.draft, &at::join_token(request.token))?
+            .filter(|join_token| join_token.digest == request.digest)
             .ok_or(Reject::JoinRefused)?)
     }
 
-    fn fits(&self, asked: &Application, allowed: &JoinToken) -> Result<(), Stop> {
-        if allowed.lets_ask(&asked.name, asked.zone.as_deref(), self.now) {
+    fn check_token_limits(
+        &self,
+        request: &JoinApplication,
+        join_token: &JoinToken,
+    ) -> Result<(), ApplyError> {
+        if join_token.allows_request(&request.name, request.zone.as_deref(), self.now) {
             Ok(())
         } else {
             Err(Reject::JoinRefused.into())
@@ -118,33 +130,43 @@ impl<R: Records> Applying<'_, R> {
 
     /// Returns the join requests, except those of removed nodes. Node ids are never reused, so a
     /// removed node rejoins as a new node.
-    fn joins(&self) -> Result<Vec<Join>, Stop> {
+    fn joins(&self) -> Result<Vec<Join>, ApplyError> {
         let members = members::view::members(&self.draft)?;
         let mut joins = view::joins(&self.draft)?;
         let removed = |join: &Join| {
             let of = |member: &Member| member.node == join.node;
-            members.iter().any(|member| of(member) && member.standing == Standing::Removed)
+            members.iter().any(|member| of(member) && member.standing == MembershipState::Removed)
         };
         joins.retain(|join| !removed(join));
         Ok(joins)
     }
 
-    fn put_join(&mut self, asked: Application, mut allowed: JoinToken) -> Result<Receipt, Stop> {
+    fn put_join(
+        &mut self,
+        request: JoinApplication,
+        mut join_token: JoinToken,
+    ) -> Result<Receipt, ApplyError> {
         let mut cluster = self.cluster()?;
-        allowed.uses_left -= 1;
-        self.draft.put(at::join_token(asked.token), &allowed);
+        join_token.uses_left -= 1;
+        self.draft.put(at::join_token(request.token), &join_token);
         let node = cluster.next_node;
         cluster.next_node = NodeId(node.0.saturating_add(1));
         self.draft.put(crate::at::cluster(), &cluster);
-        let Application { token, name, enrolment, identity, .. } = asked;
+        let JoinApplication { token, name, enrolment, identity, .. } = request;
         let join = Join {
             node,
             token,
-            statement: Statement { lineage: cluster.lineage, node, name, enrolment, identity },
-            api_address: asked.api_address,
-            peer_address: asked.peer_address,
-            zone: asked.zone,
-            role: allowed.role,
+            statement: MemberStatement {
+                lineage: cluster.lineage,
+                node,
+                name,
+                enrolment,
+                identity,
+            },
+            api_address: request.api_address,
+            peer_address: request.peer_address,
+            zone: request.zone,
+            role: join_token.role,
             status: JoinStatus::AwaitingApproval,
             requested_at: self.now,
         };
@@ -153,15 +175,15 @@ impl<R: Records> Applying<'_, R> {
     }
 }
 
-impl Application {
+impl JoinApplication {
     /// Whether `join` is an earlier request from the same node with the same join token.
-    fn is_of(&self, join: &Join) -> bool {
+    fn is_retry_of(&self, join: &Join) -> bool {
         join.token == self.token
             && join.statement.identity == self.identity
             && join.statement.enrolment == self.enrolment
     }
 
-    fn has_a_key_of(&self, other: &Statement) -> bool {
+    fn has_a_key_of(&self, other: &MemberStatement) -> bool {
         other.identity == self.identity || other.enrolment == self.enrolment
     }
 
@@ -170,6 +192,6 @@ impl Application {
     }
 }
 
-fn slot_is_taken() -> Stop {
+fn duplicate_keys_error() -> ApplyError {
     Reject::AlreadyExists("a node with these public keys".into()).into()
 }

@@ -2,7 +2,7 @@
 
 use model_types::{MemberRole, NodeId, Time, TokenId};
 use serde::{Deserialize, Serialize};
-use trust::{Statement, name_fits};
+use trust::{MemberStatement, is_name_allowed};
 
 /// The first state format with node replacement, HSM challenges and admission grants.
 pub const ENROLMENT_FORMAT: u16 = 3;
@@ -25,10 +25,10 @@ pub struct JoinToken {
 
 impl JoinToken {
     /// Whether the token currently allows a join request from a node with this name and zone.
-    pub fn lets_ask(&self, name: &str, zone: Option<&str>, now: Time) -> bool {
+    pub fn allows_request(&self, name: &str, zone: Option<&str>, now: Time) -> bool {
         self.expires_at > now
             && self.uses_left > 0
-            && name_fits(self.name.as_deref(), self.name_pattern.as_deref(), name)
+            && is_name_allowed(self.name.as_deref(), self.name_pattern.as_deref(), name)
             && self.zone.as_deref().is_none_or(|only| zone == Some(only))
     }
 }
@@ -44,7 +44,7 @@ pub enum JoinStatus {
 pub struct Join {
     pub node: NodeId,
     pub token: TokenId,
-    pub statement: Statement,
+    pub statement: MemberStatement,
     pub api_address: String,
     pub peer_address: String,
     pub zone: Option<String>,
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_lets_ask_within_its_bounds() {
+    fn join_token_enforces_its_limits() {
         let token = JoinToken {
             id: TokenId([1; 16]),
             digest: [2; 32],
@@ -81,12 +81,12 @@ mod tests {
             created_at: Time(0),
             expires_at: Time(10),
         };
-        assert!(token.lets_ask("kms-0", Some("a"), Time(9)));
-        assert!(!token.lets_ask("kms-0", Some("a"), Time(10)), "expired");
-        assert!(!token.lets_ask("n1", Some("a"), Time(9)), "another name");
-        assert!(!token.lets_ask("kms-0", Some("b"), Time(9)), "another zone");
-        assert!(!token.lets_ask("kms-0", None, Time(9)), "no zone");
+        assert!(token.allows_request("kms-0", Some("a"), Time(9)));
+        assert!(!token.allows_request("kms-0", Some("a"), Time(10)), "expired");
+        assert!(!token.allows_request("n1", Some("a"), Time(9)), "another name");
+        assert!(!token.allows_request("kms-0", Some("b"), Time(9)), "another zone");
+        assert!(!token.allows_request("kms-0", None, Time(9)), "no zone");
         let used = JoinToken { uses_left: 0, ..token };
-        assert!(!used.lets_ask("kms-0", Some("a"), Time(9)), "it is used up");
+        assert!(!used.allows_request("kms-0", Some("a"), Time(9)), "it is used up");
     }
 }

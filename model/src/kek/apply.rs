@@ -6,20 +6,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use model_types::{Epoch, KitId, NodeId};
 
 use super::change::{KekChange, NewEpoch, RewrappedVersion};
-use super::count::Counting;
+use super::count::EpochIndexUpdate;
 use super::record_keys as at;
-use super::state::{EpochState, KekEpoch, Wraps};
+use super::state::{EpochState, KekEpoch, WrapCounts};
 use crate::cluster::{Cluster, KEK_POLICY_FORMAT};
 use crate::keys::KeyVersion;
 use crate::machine::records::read;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
 /// The maximum size of a wrapped KEK: a ciphertext for the largest supported RSA key (8192 bits),
 /// plus a header.
-const SHARE_MAX: usize = 1_100;
+const SHARE_BYTES_MAX: usize = 1_100;
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_kek(&mut self, change: &KekChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_kek(&mut self, change: &KekChange) -> Result<Receipt, ApplyError> {
         match change {
             KekChange::ProposeEpoch(new) => self.propose_epoch(&new.0),
             KekChange::ProposeEscrowedEpoch(it) => {
@@ -32,7 +32,7 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    fn propose_epoch(&mut self, new: &NewEpoch) -> Result<Receipt, Stop> {
+    fn propose_epoch(&mut self, new: &NewEpoch) -> Result<Receipt, ApplyError> {
         let mut cluster = self.cluster()?;
         let expected = Epoch(cluster.latest_epoch.0.saturating_add(1));
         if new.epoch != expected {
@@ -59,18 +59,18 @@ impl<R: Records> Applying<'_, R> {
         &mut self,
         new: &NewEpoch,
         escrow: &BTreeMap<KitId, Vec<u8>>,
-    ) -> Result<Receipt, Stop> {
+    ) -> Result<Receipt, ApplyError> {
         for (kit, share) in escrow {
             if self.draft.get(&crate::at::kit(*kit))?.is_none() {
                 return Err(Reject::NotFound(format!("the kit {kit}")).into());
             }
-            if share.len() > SHARE_MAX {
+            if share.len() > SHARE_BYTES_MAX {
                 let found = share.len();
-                let why = format!(
+                let message = format!(
                     "a recovery kit's KEK share has {found} bytes, but must have at most \
-                     {SHARE_MAX}"
+                     {SHARE_BYTES_MAX}"
                 );
-                return Err(Reject::Invalid(why).into());
+                return Err(Reject::Invalid(message).into());
             }
         }
         let receipt = self.propose_epoch(new)?;
@@ -103,14 +103,14 @@ impl<R: Records> Applying<'_, R> {
 
     /// Records that a member's HSM holds the epoch's KEK. The epoch becomes active once a majority
     /// of voters hold it, so that every surviving quorum includes a holder.
-    fn acknowledge_epoch(&mut self, epoch: Epoch, node: NodeId) -> Result<Receipt, Stop> {
-        let mut held = self.epoch(epoch)?;
-        if !held.shares.contains_key(&node) {
+    fn acknowledge_epoch(&mut self, epoch: Epoch, node: NodeId) -> Result<Receipt, ApplyError> {
+        let mut stored = self.epoch(epoch)?;
+        if !stored.shares.contains_key(&node) {
             return Err(
                 Reject::WrongState(format!("node {node} has no share of this KEK epoch")).into()
             );
         }
-        match held.state {
+        match stored.state {
             EpochState::Distributing | EpochState::Active | EpochState::Draining => {}
             EpochState::Retired | EpochState::Abandoned => {
                 return Err(
@@ -118,28 +118,28 @@ impl<R: Records> Applying<'_, R> {
                 );
             }
         }
-        held.acknowledged.insert(node);
-        if held.state == EpochState::Distributing {
+        stored.acknowledged.insert(node);
+        if stored.state == EpochState::Distributing {
             let voters = self.voters()?;
-            let holding = voters.iter().filter(|node| held.acknowledged.contains(node)).count();
+            let holding = voters.iter().filter(|node| stored.acknowledged.contains(node)).count();
             if holding > voters.len() / 2 {
                 let mut cluster = self.cluster()?;
                 let mut outgoing = self.epoch(cluster.active_epoch)?;
                 outgoing.state = EpochState::Draining;
                 self.draft.put(at::epoch(outgoing.epoch), &outgoing);
-                held.state = EpochState::Active;
+                stored.state = EpochState::Active;
                 cluster.active_epoch = epoch;
                 cluster.revision = self.revision;
                 self.draft.put(crate::at::cluster(), &cluster);
             }
         }
-        self.draft.put(at::epoch(epoch), &held);
-        Ok(Receipt::Epoch(Box::new(held.without_shares())))
+        self.draft.put(at::epoch(epoch), &stored);
+        Ok(Receipt::Epoch(Box::new(stored.without_shares())))
     }
 
     /// Stores re-wrapped key versions, skipping any that are no longer wrapped under `from`. Key
     /// revisions and states do not change.
-    fn rewrap(&mut self, from: Epoch, items: &[RewrappedVersion]) -> Result<Receipt, Stop> {
+    fn rewrap(&mut self, from: Epoch, items: &[RewrappedVersion]) -> Result<Receipt, ApplyError> {
         let Cluster { active_epoch: active, format, .. } = self.cluster()?;
         if from == active && format >= KEK_POLICY_FORMAT {
             return Err(Reject::WrongState(format!("epoch {active} is the active one")).into());
@@ -151,52 +151,52 @@ impl<R: Records> Applying<'_, R> {
                 return Err(Reject::StaleEpoch { active }.into());
             }
             let record = crate::at::version(*key, *version);
-            let Some(mut held) = read::<KeyVersion>(&self.draft, &record)? else { continue };
-            let Some(outgoing) = &mut held.wrapped else { continue };
+            let Some(mut stored) = read::<KeyVersion>(&self.draft, &record)? else { continue };
+            let Some(outgoing) = &mut stored.wrapped else { continue };
             if outgoing.epoch != from {
                 continue;
             }
             outgoing.clone_from(wrapped);
-            self.draft.put(record, &held);
-            self.count_under(from, *key, *version, Counting::Leaves)?;
-            self.count_under(active, *key, *version, Counting::Comes)?;
+            self.draft.put(record, &stored);
+            self.update_epoch_index(from, *key, *version, EpochIndexUpdate::Remove)?;
+            self.update_epoch_index(active, *key, *version, EpochIndexUpdate::Add)?;
             self.mark_exposed(&exposures, (from, active), *key, *version)?;
             moved += 1;
         }
         let wraps = u64::from(moved);
-        self.count_wraps(active, Wraps { all: wraps, moved: wraps })?;
+        self.count_wraps(active, WrapCounts { all: wraps, moved: wraps })?;
         Ok(Receipt::Rewrapped(moved))
     }
 
-    fn retire_epoch(&mut self, epoch: Epoch) -> Result<Receipt, Stop> {
-        let mut held = self.epoch(epoch)?;
-        if held.state == EpochState::Retired {
-            return Ok(Receipt::Epoch(Box::new(held.without_shares())));
+    fn retire_epoch(&mut self, epoch: Epoch) -> Result<Receipt, ApplyError> {
+        let mut stored = self.epoch(epoch)?;
+        if stored.state == EpochState::Retired {
+            return Ok(Receipt::Epoch(Box::new(stored.without_shares())));
         }
         let left = read::<u64>(&self.draft, &at::under_count(epoch))?.unwrap_or(0);
-        if held.state != EpochState::Draining || left > 0 {
+        if stored.state != EpochState::Draining || left > 0 {
             return Err(
                 Reject::WrongState(format!("{left} versions are under epoch {epoch}")).into()
             );
         }
-        held.state = EpochState::Retired;
-        held.shares.clear();
-        self.draft.put(at::epoch(epoch), &held);
+        stored.state = EpochState::Retired;
+        stored.shares.clear();
+        self.draft.put(at::epoch(epoch), &stored);
         if self.cluster()?.format >= KEK_POLICY_FORMAT {
             self.draft.remove(at::wraps(epoch));
             self.draft.put(at::retired(epoch), &self.revision);
         }
         self.drop_escrow(epoch)?;
-        Ok(Receipt::Epoch(Box::new(held.without_shares())))
+        Ok(Receipt::Epoch(Box::new(stored.without_shares())))
     }
 
-    fn forget_epoch(&mut self, epoch: Epoch, node: NodeId) -> Result<Receipt, Stop> {
-        let mut held = self.epoch(epoch)?;
-        match held.state {
+    fn forget_epoch(&mut self, epoch: Epoch, node: NodeId) -> Result<Receipt, ApplyError> {
+        let mut stored = self.epoch(epoch)?;
+        match stored.state {
             EpochState::Retired | EpochState::Abandoned => {
-                held.forgotten.insert(node);
-                self.draft.put(at::epoch(epoch), &held);
-                Ok(Receipt::Epoch(Box::new(held.without_shares())))
+                stored.forgotten.insert(node);
+                self.draft.put(at::epoch(epoch), &stored);
+                Ok(Receipt::Epoch(Box::new(stored.without_shares())))
             }
             EpochState::Distributing | EpochState::Active | EpochState::Draining => {
                 Err(Reject::WrongState(format!("epoch {epoch} is in use")).into())
@@ -204,7 +204,7 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    fn epoch(&self, epoch: Epoch) -> Result<KekEpoch, Stop> {
+    fn epoch(&self, epoch: Epoch) -> Result<KekEpoch, ApplyError> {
         Ok(read(&self.draft, &at::epoch(epoch))?
             .ok_or_else(|| Reject::NotFound(format!("epoch {epoch}")))?)
     }

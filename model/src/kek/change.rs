@@ -6,7 +6,7 @@ use model_types::{Epoch, KekId, KeyId, KitId, NodeId, Version};
 use serde::{Deserialize, Serialize};
 
 use super::state::KekEpoch;
-use crate::keys::Wrapped;
+use crate::keys::WrappedMaterial;
 use crate::machine::changes;
 
 changes! {
@@ -47,7 +47,7 @@ impl KekChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::ProposeEpoch(_)
             | Self::ProposeEscrowedEpoch(_)
@@ -99,7 +99,7 @@ pub struct Rewrap {
 pub struct RewrappedVersion {
     pub key: KeyId,
     pub version: Version,
-    pub wrapped: Wrapped,
+    pub wrapped: WrappedMaterial,
 }
 
 /// Retires a KEK epoch that no longer wraps any key.

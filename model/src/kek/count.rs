@@ -3,39 +3,40 @@
 use model_types::{Epoch, KeyId, Version};
 
 use super::record_keys as at;
-use super::state::Wraps;
+use super::state::WrapCounts;
 use super::view;
 use crate::cluster::KEK_POLICY_FORMAT;
 use crate::machine::records::read;
-use crate::machine::{Applying, Broken, Records, Stop};
+use crate::machine::{ApplyContext, ApplyError, Records, StateReadError};
 
 /// Whether a key version is added to or removed from a KEK epoch's index.
 #[derive(Clone, Copy)]
-pub(crate) enum Counting {
-    Comes,
-    Leaves,
+pub(crate) enum EpochIndexUpdate {
+    Add,
+    Remove,
 }
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Updates the index and the count of the key versions that a KEK epoch wraps.
-    pub(crate) fn count_under(
+    pub(crate) fn update_epoch_index(
         &mut self,
         epoch: Epoch,
         id: KeyId,
         version: Version,
-        counting: Counting,
-    ) -> Result<(), Stop> {
+        update: EpochIndexUpdate,
+    ) -> Result<(), ApplyError> {
         let record = at::under_count(epoch);
         let live = read::<u64>(&self.draft, &record)?.unwrap_or(0);
-        let live = match counting {
-            Counting::Comes => {
+        let live = match update {
+            EpochIndexUpdate::Add => {
                 self.draft.put(at::under(epoch, id, version), &());
                 live + 1
             }
-            Counting::Leaves => {
+            EpochIndexUpdate::Remove => {
                 self.draft.remove(at::under(epoch, id, version));
-                live.checked_sub(1)
-                    .ok_or_else(|| Broken(format!("the count of epoch {epoch} is below zero")))?
+                live.checked_sub(1).ok_or_else(|| {
+                    StateReadError(format!("the count of epoch {epoch} is below zero"))
+                })?
             }
         };
         self.draft.put(record, &live);
@@ -43,23 +44,23 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Adds to a KEK epoch's total number of wrap operations. Does nothing before state format 3.
-    pub(crate) fn count_wraps(&mut self, epoch: Epoch, more: Wraps) -> Result<(), Stop> {
+    pub(crate) fn count_wraps(&mut self, epoch: Epoch, more: WrapCounts) -> Result<(), ApplyError> {
         if more.all > 0 && self.cluster()?.format >= KEK_POLICY_FORMAT {
             let record = at::wraps(epoch);
-            let Wraps { all, moved } = read(&self.draft, &record)?.unwrap_or_default();
+            let WrapCounts { all, moved } = read(&self.draft, &record)?.unwrap_or_default();
             let (all, moved) = (all.saturating_add(more.all), moved.saturating_add(more.moved));
-            self.draft.put(record, &Wraps { all, moved });
+            self.draft.put(record, &WrapCounts { all, moved });
         }
         Ok(())
     }
 
     /// Initializes each KEK epoch's wrap count to the number of versions it currently wraps, which
     /// is a lower bound.
-    pub(crate) fn begin_to_count_wraps(&mut self) -> Result<(), Stop> {
+    pub(crate) fn init_wrap_counts(&mut self) -> Result<(), ApplyError> {
         for epoch in view::epochs(&self.draft)? {
-            let all = view::count_under(&self.draft, epoch.epoch)?;
+            let all = view::count_under_epoch(&self.draft, epoch.epoch)?;
             if all > 0 {
-                self.draft.put(at::wraps(epoch.epoch), &Wraps { all, moved: 0 });
+                self.draft.put(at::wraps(epoch.epoch), &WrapCounts { all, moved: 0 });
             }
         }
         Ok(())

@@ -12,5 +12,5 @@ pub use change::{
     AcknowledgeEpoch, ForgetEpoch, KekChange, NewEpoch, ProposeEpoch, ProposeEscrowedEpoch,
     RetireEpoch, Rewrap, RewrappedVersion,
 };
-pub(crate) use count::Counting;
-pub use state::{EpochState, KekEpoch, Wraps};
+pub(crate) use count::EpochIndexUpdate;
+pub use state::{EpochState, KekEpoch, WrapCounts};

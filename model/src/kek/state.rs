@@ -41,7 +41,7 @@ pub struct KekEpoch {
 
 /// The number of wrap operations under a KEK epoch since counting began.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Wraps {
+pub struct WrapCounts {
     pub all: u64,
     /// How many of the wrap operations were re-wraps from an earlier epoch.
     pub moved: u64,

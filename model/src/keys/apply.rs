@@ -13,17 +13,17 @@ pub(crate) mod write;
 
 use model_types::{Operation, Version};
 
-use super::apply::write::version_allowed;
-use super::change::{KeyChange, RotateKey, Target};
-use super::lifecycle::{LifePatch, Staging};
+use super::apply::write::check_version_state;
+use super::change::{KeyChange, KeyChangeTarget, RotateKey};
+use super::lifecycle::{LifecyclePatch, Staging};
 use super::state::{Key, KeyVersion};
-use super::step::Step;
+use super::step::LifecycleStep;
 use super::{record_keys as at, view};
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_keys(&mut self, change: &KeyChange) -> Result<Receipt, Stop> {
-        let unchanged = LifePatch::default();
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_keys(&mut self, change: &KeyChange) -> Result<Receipt, ApplyError> {
+        let unchanged = LifecyclePatch::default();
         match change {
             KeyChange::CreateKey(new) => self.create_key(new),
             KeyChange::CreateKeyWith(it) => self.create_key_with(&it.key, &it.life),
@@ -31,29 +31,31 @@ impl<R: Records> Applying<'_, R> {
             KeyChange::AmendKey(it) => self.update_key(&it.target, &it.patch, &it.life),
             KeyChange::RotateKey(it) => {
                 let key = self.key_to_rotate(it)?;
-                self.take_next_version(key, &it.wrapped)
+                self.rotate_to_next_version(key, &it.wrapped)
             }
             KeyChange::StageVersion(it) => self.stage_version(&it.0),
             KeyChange::AcceptExposure(it) => self.accept_exposure(&it.target),
             KeyChange::SetPrimary(it) => self.set_primary(&it.target, it.version),
             KeyChange::TakeStep(it) => self.step(&it.target, it.version, &it.step),
-            KeyChange::EnableKey(it) => self.step(&it.target, None, &Step::Enable),
-            KeyChange::DisableKey(it) => self.step(&it.target, None, &Step::Disable),
+            KeyChange::EnableKey(it) => self.step(&it.target, None, &LifecycleStep::Enable),
+            KeyChange::DisableKey(it) => self.step(&it.target, None, &LifecycleStep::Disable),
             KeyChange::ScheduleKeyDestruction(it) => {
                 self.schedule_destruction(&it.target, None, it.after)
             }
             KeyChange::CancelKeyDestruction(it) => {
-                self.step(&it.target, None, &Step::CancelDestruction)
+                self.step(&it.target, None, &LifecycleStep::CancelDestruction)
             }
-            KeyChange::EnableVersion(it) => self.step(&it.target, Some(it.version), &Step::Enable),
+            KeyChange::EnableVersion(it) => {
+                self.step(&it.target, Some(it.version), &LifecycleStep::Enable)
+            }
             KeyChange::DisableVersion(it) => {
-                self.step(&it.target, Some(it.version), &Step::Disable)
+                self.step(&it.target, Some(it.version), &LifecycleStep::Disable)
             }
             KeyChange::ScheduleVersionDestruction(it) => {
                 self.schedule_destruction(&it.target, Some(it.version), it.after)
             }
             KeyChange::CancelVersionDestruction(it) => {
-                self.step(&it.target, Some(it.version), &Step::CancelDestruction)
+                self.step(&it.target, Some(it.version), &LifecycleStep::CancelDestruction)
             }
             KeyChange::BeginImport(it) => self.begin_import(it),
             KeyChange::ImportMaterial(it) => self.import_material(it),
@@ -62,19 +64,22 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    fn stage_version(&mut self, rotation: &RotateKey) -> Result<Receipt, Stop> {
+    fn stage_version(&mut self, rotation: &RotateKey) -> Result<Receipt, ApplyError> {
         let mut key = self.key_to_rotate(rotation)?;
         let (next, wrapped) = (key.latest().next(), rotation.wrapped.clone());
         self.add_version(key.id, KeyVersion::new(next, Some(wrapped), self.now, self.revision))?;
         self.draft.put(at::staged(key.id, next), &Staging::Waiting);
         key.life.latest = Some(next);
-        self.changed(key)
+        self.save_key_with_receipt(key)
     }
 
-    fn key_to_rotate(&mut self, RotateKey { target, from, .. }: &RotateKey) -> Result<Key, Stop> {
-        let key = self.target_for(target, Operation::Rotate)?;
+    fn key_to_rotate(
+        &mut self,
+        RotateKey { target, from, .. }: &RotateKey,
+    ) -> Result<Key, ApplyError> {
+        let key = self.load_target_for(target, Operation::Rotate)?;
         if key.traits.is_imported() {
-            return Err(Reject::not_rotated().into());
+            return Err(Reject::imported_key_rotation().into());
         }
         if key.latest() != *from {
             return Err(Reject::StaleVersion { current: key.latest() }.into());
@@ -82,22 +87,27 @@ impl<R: Records> Applying<'_, R> {
         Ok(key)
     }
 
-    fn set_primary(&mut self, target: &Target, version: Version) -> Result<Receipt, Stop> {
-        let mut key = self.target_for(target, Operation::Maintain)?;
-        let held = self.version_of(&key, version)?;
-        version_allowed(&held, Operation::Protect)?;
+    fn set_primary(
+        &mut self,
+        target: &KeyChangeTarget,
+        version: Version,
+    ) -> Result<Receipt, ApplyError> {
+        let mut key = self.load_target_for(target, Operation::Maintain)?;
+        let stored = self.load_version(&key, version)?;
+        check_version_state(&stored, Operation::Protect)?;
         if key.primary == version {
             return Ok(Receipt::Key(Box::new(key)));
         }
         if version < key.protect_from() {
             let oldest = key.protect_from();
-            let why =
+            let message =
                 format!("version {version} is too old: the oldest that may protect is {oldest}");
-            return Err(Reject::WrongState(why).into());
+            return Err(Reject::WrongState(message).into());
         }
-        if self.is_worn(&key, version)? {
-            let why = format!("version {version} has reached the safe limit of encrypted messages");
-            return Err(Reject::WrongState(why).into());
+        if self.reached_rotation_threshold(&key, version)? {
+            let message =
+                format!("version {version} has reached the safe limit of encrypted messages");
+            return Err(Reject::WrongState(message).into());
         }
         key.life.latest = Some(key.latest());
         let is_staged =
@@ -111,6 +121,6 @@ impl<R: Records> Applying<'_, R> {
             key.life.retirement.not_before = self.now;
         }
         key.make_primary(version);
-        self.changed(key)
+        self.save_key_with_receipt(key)
     }
 }

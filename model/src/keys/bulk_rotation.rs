@@ -3,33 +3,33 @@
 use model_types::{Epoch, KeyId, Version};
 use serde::{Deserialize, Serialize};
 
-use super::progress::Progress;
-use super::state::{Key, Wrapped};
+use super::progress::BulkRotationProgress;
+use super::state::{Key, WrappedMaterial};
 use super::{record_keys as at, view};
-use crate::machine::{Applying, Broken, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Records, Reject, StateReadError};
 
 /// A new version for a key. It is added only if `from` is still the key's latest version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct NextVersion {
     pub key: KeyId,
     pub from: Version,
-    pub wrapped: Wrapped,
+    pub wrapped: WrappedMaterial,
 }
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Rotates each listed key, unless it was rotated or taken out of use in the meantime.
-    pub(crate) fn take_next_versions(
+    pub(crate) fn rotate_batch(
         &mut self,
         active: Epoch,
         items: &[NextVersion],
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ApplyError> {
         for NextVersion { key, from, wrapped } in items {
             if wrapped.epoch != active {
                 return Err(Reject::StaleEpoch { active }.into());
             }
             let Some(key) = view::key_by_id(&self.draft, *key)? else { continue };
             if key.may_protect_again() && key.latest() == *from {
-                self.take_next_version(key, wrapped)?;
+                self.rotate_to_next_version(key, wrapped)?;
             }
         }
         Ok(())
@@ -39,13 +39,13 @@ impl<R: Records> Applying<'_, R> {
     ///
     /// Only nodes of release 0.2.0 read these records. Later releases use
     /// [`crate::view::key_follow_up`].
-    pub(crate) fn note_left_out(
+    pub(crate) fn record_skipped_rotations(
         &mut self,
-        progress: &Progress,
+        progress: &BulkRotationProgress,
         (upto, passed): (Option<KeyId>, u64),
-        needs_version: impl Fn(&Self, &Key) -> Result<bool, Broken>,
-    ) -> Result<(), Stop> {
-        if !self.knows_life()? {
+        needs_version: impl Fn(&Self, &Key) -> Result<bool, StateReadError>,
+    ) -> Result<(), ApplyError> {
+        if !self.supports_lifecycle()? {
             return Ok(());
         }
         // Keys created since the leader prepared the batch can make the range longer than one page.
@@ -56,7 +56,7 @@ impl<R: Records> Applying<'_, R> {
             for key in keys.iter().filter(|key| Some(key.id) <= upto) {
                 let waits = key.is_rotated_by_its_owner() && key.may_protect_again();
                 if waits && needs_version(self, key)? {
-                    self.draft.put(at::left_out(key.id), &key.latest());
+                    self.draft.put(at::skipped_rotation(key.id), &key.latest());
                 }
             }
         }

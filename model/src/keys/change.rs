@@ -8,9 +8,9 @@ use model_types::{
 use serde::{Deserialize, Serialize};
 
 use super::given;
-use super::lifecycle::{Imported, LIFE_FORMAT, LifePatch, STAGING_FORMAT};
-use super::state::{Key, KeyVersion, Traits, Wrapped};
-use super::step::Step;
+use super::lifecycle::{ImportMetadata, LIFECYCLE_FORMAT, LifecyclePatch, STAGING_FORMAT};
+use super::state::{Key, KeyTraits, KeyVersion, WrappedMaterial};
+use super::step::LifecycleStep;
 use crate::machine::{Receipt, changes};
 use crate::operations::Usage;
 
@@ -63,7 +63,7 @@ impl KeyChange {
             | Self::BeginImport(_)
             | Self::ImportMaterial(_)
             | Self::RestoreKey(_)
-            | Self::StoreChain(_) => LIFE_FORMAT,
+            | Self::StoreChain(_) => LIFECYCLE_FORMAT,
             Self::StageVersion(_) => STAGING_FORMAT,
             Self::AcceptExposure(_) => 5,
         }
@@ -78,7 +78,9 @@ impl KeyChange {
             | Self::DisableVersion(_)
             | Self::ScheduleVersionDestruction(_)
             | Self::CancelVersionDestruction(_) => true,
-            Self::TakeStep(it) => !matches!(it.step, Step::Activate | Step::Enable),
+            Self::TakeStep(it) => {
+                !matches!(it.step, LifecycleStep::Activate | LifecycleStep::Enable)
+            }
             Self::CreateKey(_)
             | Self::CreateKeyWith(_)
             | Self::AmendKey(_)
@@ -97,7 +99,7 @@ impl KeyChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::CreateKey(_)
             | Self::CreateKeyWith(_)
@@ -127,7 +129,7 @@ impl KeyChange {
 
     /// Returns the namespace and name of the affected key, and the version if the change targets
     /// one.
-    pub(crate) fn about(&self) -> (&Namespace, &KeyName, Option<Version>) {
+    pub(crate) fn affected_key(&self) -> (&Namespace, &KeyName, Option<Version>) {
         let (target, version) = match self {
             Self::CreateKey(it) => return (&it.namespace, &it.name, None),
             Self::CreateKeyWith(it) => return (&it.key.namespace, &it.key.name, None),
@@ -157,7 +159,7 @@ impl KeyChange {
 
 /// The key that a change applies to and, optionally, the revision that the key must still have.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub struct Target {
+pub struct KeyChangeTarget {
     pub namespace: Namespace,
     pub name: KeyName,
     pub revision: Option<Revision>,
@@ -173,22 +175,22 @@ pub struct CreateKey {
     pub description: String,
     pub labels: BTreeMap<Label, Label>,
     pub rotation_period: Option<Span>,
-    pub traits: Traits,
+    pub traits: KeyTraits,
     pub deletion_protection: bool,
     /// The wrapped material of the first version. Ignored if the key's material is to be imported.
-    pub wrapped: Wrapped,
+    pub wrapped: WrappedMaterial,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct UpdateKey {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub patch: KeyPatch,
 }
 
 impl CreateKey {
     fn format(&self) -> u16 {
-        if self.purpose != Purpose::EncryptDecrypt || self.traits.number() > 3 {
-            return LIFE_FORMAT;
+        if self.purpose != Purpose::EncryptDecrypt || self.traits.to_bits() > 3 {
+            return LIFECYCLE_FORMAT;
         }
         let of_traits = if self.traits.protection == Protection::Hsm { 3 } else { 1 };
         self.algorithm.material().since_format.max(of_traits).max(self.name.since_format())
@@ -210,58 +212,58 @@ pub struct KeyPatch {
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RotateKey {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     /// The key's latest version when the rotation was prepared. The change is rejected if there is
     /// a newer one.
     pub from: Version,
-    pub wrapped: Wrapped,
+    pub wrapped: WrappedMaterial,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct EnableKey {
-    pub target: Target,
+    pub target: KeyChangeTarget,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct DisableKey {
-    pub target: Target,
+    pub target: KeyChangeTarget,
 }
 
 /// Schedules a key's destruction. If `after` is `None`, the cluster's minimum waiting period
 /// applies.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ScheduleKeyDestruction {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub after: Option<Span>,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CancelKeyDestruction {
-    pub target: Target,
+    pub target: KeyChangeTarget,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct EnableVersion {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub version: Version,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct DisableVersion {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub version: Version,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ScheduleVersionDestruction {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub version: Version,
     pub after: Option<Span>,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CancelVersionDestruction {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub version: Version,
 }
 
@@ -269,29 +271,29 @@ pub struct CancelVersionDestruction {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CreateKeyWith {
     pub key: CreateKey,
-    pub life: LifePatch,
+    pub life: LifecyclePatch,
 }
 
 /// Updates a key's metadata and the lifecycle settings that state format 4 added.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct AmendKey {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub patch: KeyPatch,
-    pub life: LifePatch,
+    pub life: LifecyclePatch,
 }
 
 /// Applies a lifecycle transition to a key, or to one version if `version` is set. The receipt
 /// contains the updated key or version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct TakeStep {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub version: Option<Version>,
-    pub step: Step,
+    pub step: LifecycleStep,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SetPrimary {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub version: Version,
 }
 
@@ -299,7 +301,7 @@ pub struct SetPrimary {
 /// import.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct BeginImport {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub import_key: CreateKey,
 }
 
@@ -307,12 +309,12 @@ pub struct BeginImport {
 /// follows the latest version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ImportMaterial {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     /// The single-use wrapping key of this import, which this change destroys.
     pub import_key: KeyId,
     pub version: Version,
-    pub wrapped: Wrapped,
-    pub imported: Imported,
+    pub wrapped: WrappedMaterial,
+    pub imported: ImportMetadata,
 }
 
 /// Restores a single key from its backup.
@@ -330,7 +332,7 @@ pub struct RestoreKey {
 /// Stores a key version's certificate chain, as concatenated DER certificates.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct StoreChain {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     pub version: Version,
     pub chain: Vec<u8>,
 }
@@ -343,7 +345,7 @@ pub struct StageVersion(pub RotateKey);
 /// so far.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct AcceptExposure {
-    pub target: Target,
+    pub target: KeyChangeTarget,
     /// The owner's justification, which is used only for the audit log.
     pub reason: String,
 }

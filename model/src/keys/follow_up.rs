@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use model_types::{Namespace, NodeId, Operation, Version};
 use serde::{Deserialize, Serialize};
 
-use super::change::Target;
+use super::change::KeyChangeTarget;
 use super::state::{Key, KeyVersion};
 use super::{record_keys as at, view};
 use crate::exposures::view::{exposed_at, exposures};
 use crate::machine::records::read;
-use crate::machine::{Applying, Broken, Receipt, Records, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, StateReadError};
 use crate::succession::view::successions;
 
 /// What a key's owner must still act on after a restore, recovery or lost HSM, for keys that are
@@ -36,7 +36,7 @@ pub(crate) struct Acceptance {
 
 /// Returns what a key's owner must still act on after a restore or lost HSM. System keys report
 /// nothing, because users cannot change them.
-pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, Broken> {
+pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, StateReadError> {
     let is_compromised = key.life.phase.compromise().is_some();
     if key.namespace == Namespace::system() || !key.is_left_to_owner() || is_compromised {
         return Ok(FollowUp::default());
@@ -47,7 +47,7 @@ pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, Brok
     let successions = successions(records)?;
     let succession = successions.last().filter(|_| successions.len() as u64 > accepted.successions);
     let is_exposed =
-        |held: &KeyVersion| exposed_at(records, &lost, key.id, held).map(|at| at.is_some());
+        |stored: &KeyVersion| exposed_at(records, &lost, key.id, stored).map(|at| at.is_some());
 
     let mut follow_up = FollowUp::default();
     let primary = view::version(records, key.id, key.primary)?;
@@ -60,9 +60,9 @@ pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, Brok
     // verifies.
     if key.has_relying_parties() && !lost.is_empty() {
         for version in (1..=key.latest().0).map(Version) {
-            if let Some(held) = view::version(records, key.id, version)?
-                && held.phase.compromise().is_none()
-                && is_exposed(&held)?
+            if let Some(stored) = view::version(records, key.id, version)?
+                && stored.phase.compromise().is_none()
+                && is_exposed(&stored)?
             {
                 return Ok(FollowUp { is_exposed: true, ..follow_up });
             }
@@ -71,14 +71,17 @@ pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, Brok
     Ok(follow_up)
 }
 
-impl<R: Records> Applying<'_, R> {
-    pub(super) fn accept_exposure(&mut self, target: &Target) -> Result<Receipt, Stop> {
-        let key = self.target_for(target, Operation::Update)?;
+impl<R: Records> ApplyContext<'_, R> {
+    pub(super) fn accept_exposure(
+        &mut self,
+        target: &KeyChangeTarget,
+    ) -> Result<Receipt, ApplyError> {
+        let key = self.load_target_for(target, Operation::Update)?;
         let acceptance = Acceptance {
             lost_hsms: exposures(&self.draft)?.iter().map(|exposure| exposure.node).collect(),
             successions: successions(&self.draft)?.len() as u64,
         };
         self.draft.put(at::acceptance(key.id), &acceptance);
-        self.changed(key)
+        self.save_key_with_receipt(key)
     }
 }

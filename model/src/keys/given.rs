@@ -7,7 +7,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 #[derive(Deserialize, Serialize)]
-enum Given<T> {
+enum OuterOption<T> {
     No,
     Yes(T),
 }
@@ -18,7 +18,7 @@ where
     T: Serialize,
     S: Serializer,
 {
-    value.as_ref().map_or(Given::No, Given::Yes).serialize(serializer)
+    value.as_ref().map_or(OuterOption::No, OuterOption::Yes).serialize(serializer)
 }
 
 pub(super) fn deserialize<'de, T, D>(deserializer: D) -> Result<Option<T>, D::Error>
@@ -26,9 +26,9 @@ where
     T: Deserialize<'de>,
     D: Deserializer<'de>,
 {
-    Ok(match Given::deserialize(deserializer)? {
-        Given::No => None,
-        Given::Yes(value) => Some(value),
+    Ok(match OuterOption::deserialize(deserializer)? {
+        OuterOption::No => None,
+        OuterOption::Yes(value) => Some(value),
     })
 }
 

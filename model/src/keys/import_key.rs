@@ -4,16 +4,16 @@ use model_types::{KeyId, KeyName, Namespace};
 
 use super::state::Key;
 
-const IMPORT_KEY: &str = "import-";
+const IMPORT_KEY_PREFIX: &str = "import-";
 
 impl Key {
     /// Returns the name, in the `_system` namespace, of the wrapping key `id` for an import into
     /// `target`.
     pub fn import_key_name(target: KeyId, id: KeyId) -> KeyName {
-        KeyName::new(format!("{IMPORT_KEY}{target}-{id}")).expect("ids are hexadecimal")
+        KeyName::new(format!("{IMPORT_KEY_PREFIX}{target}-{id}")).expect("ids are hexadecimal")
     }
 
     pub(super) fn is_import_key(&self) -> bool {
-        self.namespace == Namespace::system() && self.name.starts_with(IMPORT_KEY)
+        self.namespace == Namespace::system() && self.name.starts_with(IMPORT_KEY_PREFIX)
     }
 }

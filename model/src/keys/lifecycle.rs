@@ -6,16 +6,16 @@ use serde::{Deserialize, Serialize};
 use crate::machine::Principal;
 
 /// The first state format with the full key lifecycle and all algorithms.
-pub const LIFE_FORMAT: u16 = 4;
+pub const LIFECYCLE_FORMAT: u16 = 4;
 
 /// The first state format in which a key version can be added without becoming primary.
 pub const STAGING_FORMAT: u16 = 5;
 
 /// A key's lifecycle attributes. The default value describes a legacy key and is not stored.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Life {
+pub struct KeyLifecycle {
     pub owner: Option<Principal>,
-    /// The newest version. `None` if no version was created since [`LIFE_FORMAT`], in which case
+    /// The newest version. `None` if no version was created since [`LIFECYCLE_FORMAT`], in which case
     /// the primary version is the newest.
     pub latest: Option<Version>,
     pub phase: Phase,
@@ -45,7 +45,7 @@ pub struct KeyRules {
 }
 
 impl KeyRules {
-    pub fn are_none(self) -> bool {
+    pub fn is_empty(self) -> bool {
         !self.has_policies && !self.is_policy_only
     }
 }
@@ -99,7 +99,7 @@ pub struct Limits {
 
 /// Metadata of imported key material. It is kept after the material is deleted.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Imported {
+pub struct ImportMetadata {
     /// An HMAC of the material, used to check that a re-import supplies the same material.
     pub fingerprint: [u8; 32],
     pub expires_at: Option<Time>,
@@ -150,7 +150,7 @@ impl<T> From<Option<T>> for Edit<T> {
 /// A merge patch for the lifecycle attributes that callers can set on a key.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct LifePatch {
+pub struct LifecyclePatch {
     pub activate_at: Edit<Time>,
     pub deactivate_at: Edit<Time>,
     pub expires_at: Edit<Time>,
@@ -166,7 +166,7 @@ pub struct LifePatch {
     pub policy_only: Edit<bool>,
 }
 
-impl LifePatch {
+impl LifecyclePatch {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -180,7 +180,7 @@ impl Phase {
 
 /// The progress of the one-time scan for legacy keys, which were used before usage was counted.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub(crate) enum Sweep {
+pub(crate) enum LegacyKeyScan {
     After(KeyId),
     Done,
 }

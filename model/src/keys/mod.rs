@@ -21,19 +21,19 @@ pub use bulk_rotation::NextVersion;
 pub use change::{
     AcceptExposure, AmendKey, BeginImport, CancelKeyDestruction, CancelVersionDestruction,
     CreateKey, CreateKeyWith, DisableKey, DisableVersion, EnableKey, EnableVersion, ImportMaterial,
-    KeyChange, KeyPatch, RestoreKey, RotateKey, ScheduleKeyDestruction, ScheduleVersionDestruction,
-    SetPrimary, StageVersion, StoreChain, TakeStep, Target, UpdateKey,
+    KeyChange, KeyChangeTarget, KeyPatch, RestoreKey, RotateKey, ScheduleKeyDestruction,
+    ScheduleVersionDestruction, SetPrimary, StageVersion, StoreChain, TakeStep, UpdateKey,
 };
 pub use follow_up::FollowUp;
 pub use lifecycle::{
-    Compromise, Edit, Imported, KeyRules, LIFE_FORMAT, Life, LifePatch, Limits, Phase, Retirement,
-    STAGING_FORMAT, Transition,
+    Compromise, Edit, ImportMetadata, KeyLifecycle, KeyRules, LIFECYCLE_FORMAT, LifecyclePatch,
+    Limits, Phase, Retirement, STAGING_FORMAT, Transition,
 };
 #[cfg(test)]
-pub(crate) use lifecycle::{Staging, Sweep};
-pub use notification::Touched;
-pub use progress::Progress;
-pub use residual_copies::{Deletion, Remains};
+pub(crate) use lifecycle::{LegacyKeyScan, Staging};
+pub use notification::KeyNotification;
+pub use progress::BulkRotationProgress;
+pub use residual_copies::{Deletion, ResidualCopies};
 pub use settings::{KeySettings, KeySettingsPatch};
-pub use state::{Key, KeyState, KeyVersion, Rotation, Traits, Wrapped};
-pub use step::Step;
+pub use state::{Key, KeyState, KeyTraits, KeyVersion, Rotation, WrappedMaterial};
+pub use step::LifecycleStep;

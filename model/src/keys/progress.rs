@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// The progress of a bulk rotation, which visits all keys in id order.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Progress {
+pub struct BulkRotationProgress {
     /// The number of keys when the bulk rotation started.
     pub keys: u64,
     /// The number of keys examined so far.
@@ -15,7 +15,7 @@ pub struct Progress {
     pub finished_at: Option<Time>,
 }
 
-impl Progress {
+impl BulkRotationProgress {
     /// Records a batch of `passed` keys that ends at `upto`. `None` marks the rotation as finished.
     /// A repeated batch is not counted twice.
     pub(crate) fn advance(&mut self, upto: Option<KeyId>, passed: u64, now: Time) {

@@ -2,42 +2,42 @@
 
 use model_types::{KeyId, Namespace, Time, Version};
 
-use crate::machine::Broken;
-use crate::machine::tables::{self, key_of, malformed, time_of, version_of};
+use crate::machine::StateReadError;
+use crate::machine::tables::{self, malformed, parse_time_at, parse_version_at, record_key};
 
 pub(crate) fn keys(namespace: &Namespace) -> Vec<u8> {
-    key_of(tables::KEY, &[namespace.as_bytes(), &[0]])
+    record_key(tables::KEY, &[namespace.as_bytes(), &[0]])
 }
 pub(crate) fn all_keys() -> Vec<u8> {
     vec![tables::KEY]
 }
 pub(crate) fn key(namespace: &Namespace, name: &str) -> Vec<u8> {
-    key_of(tables::KEY, &[namespace.as_bytes(), &[0], name.as_bytes()])
+    record_key(tables::KEY, &[namespace.as_bytes(), &[0], name.as_bytes()])
 }
 pub(crate) fn key_name(id: KeyId) -> Vec<u8> {
-    key_of(tables::KEY_NAME, &[&id.0])
+    record_key(tables::KEY_NAME, &[&id.0])
 }
 /// Extracts the key id from the storage key of an id-to-name index record.
-pub(crate) fn parse_key_name(record: &[u8]) -> Result<KeyId, Broken> {
+pub(crate) fn parse_key_name(record: &[u8]) -> Result<KeyId, StateReadError> {
     let id = record.get(1..).and_then(|id| id.try_into().ok());
     id.map(KeyId).ok_or_else(|| malformed(record))
 }
 pub(crate) fn version(id: KeyId, version: Version) -> Vec<u8> {
-    key_of(tables::VERSION, &[&id.0, &version.0.to_be_bytes()])
+    record_key(tables::VERSION, &[&id.0, &version.0.to_be_bytes()])
 }
 pub(crate) fn versions(id: KeyId) -> Vec<u8> {
-    key_of(tables::VERSION, &[&id.0])
+    record_key(tables::VERSION, &[&id.0])
 }
 
 pub(crate) fn staged(id: KeyId, version: Version) -> Vec<u8> {
-    key_of(tables::STAGED, &[&id.0, &version.0.to_be_bytes()])
+    record_key(tables::STAGED, &[&id.0, &version.0.to_be_bytes()])
 }
 
 pub(crate) fn transitions(id: KeyId) -> Vec<u8> {
-    key_of(tables::TRANSITIONS, &[&id.0])
+    record_key(tables::TRANSITIONS, &[&id.0])
 }
 pub(crate) fn all_published(namespace: &Namespace) -> Vec<u8> {
-    key_of(tables::PUBLISHED, &[namespace.as_bytes(), &[0]])
+    record_key(tables::PUBLISHED, &[namespace.as_bytes(), &[0]])
 }
 
 pub(crate) fn published(namespace: &Namespace, id: KeyId) -> Vec<u8> {
@@ -46,7 +46,7 @@ pub(crate) fn published(namespace: &Namespace, id: KeyId) -> Vec<u8> {
 
 /// The prefix of a certificate chain's chunks. A full storage key adds the chunk number.
 pub(crate) fn chain(id: KeyId, version: Version) -> Vec<u8> {
-    key_of(tables::CHAIN, &[&id.0, &version.0.to_be_bytes()])
+    record_key(tables::CHAIN, &[&id.0, &version.0.to_be_bytes()])
 }
 pub(crate) fn key_settings() -> Vec<u8> {
     vec![tables::KEY_SETTINGS]
@@ -54,22 +54,22 @@ pub(crate) fn key_settings() -> Vec<u8> {
 pub(crate) fn sweep() -> Vec<u8> {
     vec![tables::SWEEP]
 }
-pub(crate) fn left_out(id: KeyId) -> Vec<u8> {
-    key_of(tables::LEFT_OUT, &[&id.0])
+pub(crate) fn skipped_rotation(id: KeyId) -> Vec<u8> {
+    record_key(tables::SKIPPED_ROTATION, &[&id.0])
 }
 pub(crate) fn acceptance(id: KeyId) -> Vec<u8> {
-    key_of(tables::ACCEPTANCE, &[&id.0])
+    record_key(tables::ACCEPTANCE, &[&id.0])
 }
 pub(crate) fn deletion() -> Vec<u8> {
     vec![tables::DELETION]
 }
 
 /// A sentinel version number that refers to the key as a whole.
-pub(crate) const WHOLE: Version = Version(0);
+pub(crate) const WHOLE_KEY: Version = Version(0);
 
 /// The type of a scheduled action on a key. Each type has its own time-ordered queue.
 #[derive(Clone, Copy)]
-pub(crate) enum Due {
+pub(crate) enum ScheduledAction {
     DestroyKey = 1,
     DestroyVersion = 2,
     Rotate = 3,
@@ -78,15 +78,15 @@ pub(crate) enum Due {
     Material = 6,
 }
 
-pub(crate) fn due(kind: Due, at: Time, id: KeyId, version: Version) -> Vec<u8> {
-    key_of(tables::DUE, &[&[kind as u8], &at.0.to_be_bytes(), &id.0, &version.0.to_be_bytes()])
+pub(crate) fn due(kind: ScheduledAction, at: Time, id: KeyId, version: Version) -> Vec<u8> {
+    record_key(tables::DUE, &[&[kind as u8], &at.0.to_be_bytes(), &id.0, &version.0.to_be_bytes()])
 }
-pub(crate) fn all_due(kind: Due) -> Vec<u8> {
-    key_of(tables::DUE, &[&[kind as u8]])
+pub(crate) fn all_due(kind: ScheduledAction) -> Vec<u8> {
+    record_key(tables::DUE, &[&[kind as u8]])
 }
 
 /// Extracts the due time, key id and version from the storage key of a scheduled action.
-pub(crate) fn parse_due(record: &[u8]) -> Result<(Time, KeyId, Version), Broken> {
-    let (key, version) = version_of(record, 10)?;
-    Ok((time_of(record, 2)?, key, version))
+pub(crate) fn parse_due(record: &[u8]) -> Result<(Time, KeyId, Version), StateReadError> {
+    let (key, version) = parse_version_at(record, 10)?;
+    Ok((parse_time_at(record, 2)?, key, version))
 }

@@ -12,7 +12,7 @@ pub struct Deletion {
 
 /// Where copies of deleted, wrapped key material still exist.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Remains {
+pub struct ResidualCopies {
     /// The members whose Raft log or snapshots still contain the deleted material.
     pub kept_by: Vec<NodeId>,
     /// The members that did not report how much of their log they retain.
@@ -21,19 +21,19 @@ pub struct Remains {
     pub in_backup: bool,
 }
 
-impl Remains {
+impl ResidualCopies {
     /// Finds the remaining copies of material that was deleted at the given revision. `keeps` lists
     /// the first log index that each member retains.
-    pub fn of(
-        Revision(left): Revision,
+    pub fn locate(
+        Revision(deleted_at): Revision,
         keeps: impl IntoIterator<Item = (NodeId, Option<u64>)>,
         last_backup: Option<u64>,
     ) -> Self {
-        let in_backup = last_backup.is_some_and(|index| index < left);
+        let in_backup = last_backup.is_some_and(|index| index < deleted_at);
         let mut remains = Self { in_backup, ..Self::default() };
         for (node, from) in keeps {
             match from {
-                Some(from) if from < left => remains.kept_by.push(node),
+                Some(from) if from < deleted_at => remains.kept_by.push(node),
                 Some(_) => {}
                 None => remains.unknown.push(node),
             }
@@ -51,9 +51,9 @@ mod tests {
         let keeps = [(NodeId(1), Some(6)), (NodeId(2), Some(7)), (NodeId(3), None)];
         let (kept_by, unknown) = (vec![NodeId(1)], vec![NodeId(3)]);
         assert_eq!(
-            Remains::of(Revision(7), keeps, Some(6)),
-            Remains { kept_by, unknown, in_backup: true }
+            ResidualCopies::locate(Revision(7), keeps, Some(6)),
+            ResidualCopies { kept_by, unknown, in_backup: true }
         );
-        assert_eq!(Remains::of(Revision(7), [], Some(7)), Remains::default());
+        assert_eq!(ResidualCopies::locate(Revision(7), [], Some(7)), ResidualCopies::default());
     }
 }

@@ -25,11 +25,10 @@ pub struct KeySettingsPatch {
 impl KeySettings {
     /// The lower bound for rotation periods. The leader checks for due rotations only once a
     /// second.
-    pub const ROTATION_PERIOD_LEAST: Span = Span(1_000);
+    pub const ROTATION_PERIOD_MIN: Span = Span(1_000);
 
     pub fn min_rotation_period(&self, is_development: bool) -> Span {
-        let default =
-            if is_development { Self::ROTATION_PERIOD_LEAST } else { Span::from_hours(1) };
+        let default = if is_development { Self::ROTATION_PERIOD_MIN } else { Span::from_hours(1) };
         self.min_rotation_period.unwrap_or(default)
     }
 

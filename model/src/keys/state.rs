@@ -9,12 +9,12 @@ use model_types::{
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::lifecycle::{Imported, Life, Phase};
+use super::lifecycle::{ImportMetadata, KeyLifecycle, Phase};
 
 /// Key material wrapped under the KEK of one epoch. The `crypto` crate defines the format; this
 /// crate cannot unwrap it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Wrapped {
+pub struct WrappedMaterial {
     pub epoch: Epoch,
     pub blob: Vec<u8>,
 }
@@ -35,7 +35,7 @@ pub enum KeyState {
 
 impl KeyState {
     /// Returns the state without its timestamp, as used by the table of allowed operations.
-    pub const fn word(self) -> State {
+    pub const fn kind(self) -> State {
         match self {
             Self::Enabled => State::Enabled,
             Self::Disabled => State::Disabled,
@@ -63,22 +63,22 @@ impl KeyState {
 /// They are stored as one byte: bit 0 for exportable (the only flag before state format 3), bit 1
 /// for [`Protection::Hsm`], bit 2 for plaintext export, and bit 3 for [`Origin::External`].
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub struct Traits {
+pub struct KeyTraits {
     pub export: Export,
     pub protection: Protection,
     pub origin: Origin,
 }
 
-impl Traits {
+impl KeyTraits {
     /// Returns the flag byte that is stored with the key and authenticated in its wrapped material.
-    pub fn number(self) -> u8 {
+    pub fn to_bits(self) -> u8 {
         u8::from(self.is_exportable())
             | (u8::from(self.protection == Protection::Hsm) << 1)
             | (u8::from(self.export == Export::Plaintext) << 2)
             | (u8::from(self.is_imported()) << 3)
     }
 
-    pub(super) fn from_number(number: u8) -> Option<Self> {
+    pub(super) fn from_bits(number: u8) -> Option<Self> {
         let export = match number & 0b101 {
             0 => Export::None,
             1 => Export::Sealed,
@@ -86,7 +86,7 @@ impl Traits {
         };
         let protection = if number & 2 == 0 { Protection::Software } else { Protection::Hsm };
         let origin = if number & 8 == 0 { Origin::Generated } else { Origin::External };
-        Some(Self { export, protection, origin }).filter(|traits| traits.number() == number)
+        Some(Self { export, protection, origin }).filter(|traits| traits.to_bits() == number)
     }
 
     pub fn is_exportable(self) -> bool {
@@ -98,16 +98,16 @@ impl Traits {
     }
 }
 
-impl Serialize for Traits {
+impl Serialize for KeyTraits {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_u8(self.number())
+        serializer.serialize_u8(self.to_bits())
     }
 }
 
-impl<'de> Deserialize<'de> for Traits {
+impl<'de> Deserialize<'de> for KeyTraits {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let number = u8::deserialize(deserializer)?;
-        Self::from_number(number).ok_or_else(|| D::Error::custom("unknown traits of a key"))
+        Self::from_bits(number).ok_or_else(|| D::Error::custom("unknown traits of a key"))
     }
 }
 
@@ -135,9 +135,9 @@ pub struct Key {
     pub labels: BTreeMap<Label, Label>,
     pub rotation: Option<Rotation>,
     pub deletion_protection: bool,
-    pub traits: Traits,
+    pub traits: KeyTraits,
     pub revision: Revision,
-    pub life: Life,
+    pub life: KeyLifecycle,
 }
 
 impl Key {
@@ -182,7 +182,7 @@ impl Key {
 
     /// Whether the key can still encrypt or sign new data, now or after being enabled or activated.
     pub fn may_protect_again(&self) -> bool {
-        self.state.word().allows(model_types::Operation::Maintain)
+        self.state.kind().allows(model_types::Operation::Maintain)
             && matches!(self.life.phase, Phase::PreActive | Phase::Active)
     }
 
@@ -214,16 +214,21 @@ pub struct KeyVersion {
     pub created_at: Time,
     pub state: KeyState,
     /// The wrapped key material. `None` if the version is destroyed or waiting for an import.
-    pub wrapped: Option<Wrapped>,
+    pub wrapped: Option<WrappedMaterial>,
     pub revision: Revision,
     pub phase: Phase,
-    pub imported: Option<Imported>,
+    pub imported: Option<ImportMetadata>,
 }
 
 impl KeyVersion {
     /// Creates an enabled version or, if `wrapped` is `None`, a version that is waiting for an
     /// import.
-    pub fn new(version: Version, wrapped: Option<Wrapped>, at: Time, revision: Revision) -> Self {
+    pub fn new(
+        version: Version,
+        wrapped: Option<WrappedMaterial>,
+        at: Time,
+        revision: Revision,
+    ) -> Self {
         let state = if wrapped.is_some() { KeyState::Enabled } else { KeyState::PendingImport };
         let (phase, imported) = Default::default();
         Self { version, created_at: at, state, wrapped, revision, phase, imported }
@@ -237,7 +242,7 @@ impl KeyVersion {
     /// Removes the wrapped material for use in a receipt. Receipts are stored for retries, and must
     /// not retain material after it is destroyed or its KEK is retired.
     #[must_use]
-    pub fn without_bytes(mut self) -> Self {
+    pub fn without_material(mut self) -> Self {
         if let Some(wrapped) = &mut self.wrapped {
             wrapped.blob.clear();
         }
@@ -251,12 +256,12 @@ mod tests {
     use trust::{decode, encode};
 
     #[test]
-    fn traits_begin_as_the_byte_that_exportable_was() {
+    fn traits_encoding_extends_legacy_exportable_flag() {
         for (export, exportable) in [(Export::None, false), (Export::Sealed, true)] {
-            assert_eq!(encode(&Traits { export, ..Traits::default() }), encode(&exportable));
+            assert_eq!(encode(&KeyTraits { export, ..KeyTraits::default() }), encode(&exportable));
         }
         let read: Vec<_> =
-            (0..=255_u8).filter(|it| decode::<Traits>(&encode(it)).is_ok()).collect();
+            (0..=255_u8).filter(|it| decode::<KeyTraits>(&encode(it)).is_ok()).collect();
         assert_eq!(read, [0, 1, 2, 3, 5, 7, 8, 9, 10, 11, 13, 15]);
     }
 }

@@ -9,7 +9,7 @@ use super::state::{Key, KeyState, KeyVersion};
 
 /// A lifecycle transition that a caller can request for a key or key version.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub enum Step {
+pub enum LifecycleStep {
     Activate,
     Suspend,
     Enable,
@@ -26,7 +26,7 @@ pub enum Step {
     CancelDestruction,
 }
 
-impl Step {
+impl LifecycleStep {
     pub const fn operation(&self) -> Operation {
         match self {
             Self::Activate => Operation::Activate,
@@ -42,26 +42,32 @@ impl Step {
 }
 
 /// Mutable access to the lifecycle fields that keys and key versions have in common.
-pub(crate) struct Standing<'a> {
+pub(crate) struct LifecycleMut<'a> {
     state: &'a mut KeyState,
     phase: &'a mut Phase,
     has_material: bool,
 }
 
-impl Standing<'_> {
+impl LifecycleMut<'_> {
     /// Applies a transition, which the current state must allow. Only `Enable` and `Activate` ever
     /// permit additional operations.
-    pub(super) fn take(mut self, step: &Step, now: Time) {
+    pub(super) fn apply_step(mut self, step: &LifecycleStep, now: Time) {
         match step {
-            Step::Suspend => *self.state = KeyState::Suspended,
-            Step::Disable | Step::CancelDestruction => *self.state = KeyState::Disabled,
-            Step::ScheduleDestruction { at } => {
+            LifecycleStep::Suspend => *self.state = KeyState::Suspended,
+            LifecycleStep::Disable | LifecycleStep::CancelDestruction => {
+                *self.state = KeyState::Disabled
+            }
+            LifecycleStep::ScheduleDestruction { at } => {
                 *self.state = KeyState::DestructionScheduled { at: *at };
             }
-            Step::Enable => *self.state = self.at_rest(),
-            Step::Activate if *self.phase == Phase::PreActive => self.enter(Phase::Active),
-            Step::Deactivate if self.phase.compromise().is_none() => self.enter(Phase::Deactivated),
-            Step::Compromise { occurred_at, reason } if self.phase.compromise().is_none() => {
+            LifecycleStep::Enable => *self.state = self.state_for_phase(),
+            LifecycleStep::Activate if *self.phase == Phase::PreActive => self.enter(Phase::Active),
+            LifecycleStep::Deactivate if self.phase.compromise().is_none() => {
+                self.enter(Phase::Deactivated)
+            }
+            LifecycleStep::Compromise { occurred_at, reason }
+                if self.phase.compromise().is_none() =>
+            {
                 let (occurred_at, reason) = (*occurred_at, reason.clone());
                 self.enter(Phase::Compromised(Box::new(Compromise {
                     at: now,
@@ -69,13 +75,15 @@ impl Standing<'_> {
                     reason,
                 })));
             }
-            Step::Activate | Step::Deactivate | Step::Compromise { .. } => {}
+            LifecycleStep::Activate
+            | LifecycleStep::Deactivate
+            | LifecycleStep::Compromise { .. } => {}
         }
     }
 
     /// Reapplies a deactivation or compromise after a restore. An already recorded compromise is
     /// kept.
-    pub(crate) fn end_in(mut self, phase: &Phase) {
+    pub(crate) fn restore_final_phase(mut self, phase: &Phase) {
         if self.phase.compromise().is_none() && self.state.destroyed_at().is_none() {
             self.enter(phase.clone());
         }
@@ -83,13 +91,13 @@ impl Standing<'_> {
 
     fn enter(&mut self, phase: Phase) {
         *self.phase = phase;
-        self.settle();
+        self.refresh_state();
     }
 
     /// Recomputes the state from the lifecycle phase and the presence of material, unless a
     /// stricter state such as `Disabled` was set explicitly.
-    pub(super) fn settle(&mut self) {
-        let is_held = match *self.state {
+    pub(super) fn refresh_state(&mut self) {
+        let is_overridden = match *self.state {
             KeyState::Disabled
             | KeyState::DestructionScheduled { .. }
             | KeyState::Destroyed { .. } => true,
@@ -100,12 +108,12 @@ impl Standing<'_> {
             | KeyState::Deactivated
             | KeyState::Compromised => false,
         };
-        if !is_held {
-            *self.state = self.at_rest();
+        if !is_overridden {
+            *self.state = self.state_for_phase();
         }
     }
 
-    fn at_rest(&self) -> KeyState {
+    fn state_for_phase(&self) -> KeyState {
         match self.phase {
             _ if !self.has_material => KeyState::PendingImport,
             Phase::PreActive => KeyState::PreActive,
@@ -117,20 +125,20 @@ impl Standing<'_> {
 }
 
 impl KeyVersion {
-    pub(crate) fn standing(&mut self) -> Standing<'_> {
+    pub(crate) fn lifecycle_mut(&mut self) -> LifecycleMut<'_> {
         let has_material = self.wrapped.is_some();
-        Standing { state: &mut self.state, phase: &mut self.phase, has_material }
+        LifecycleMut { state: &mut self.state, phase: &mut self.phase, has_material }
     }
 }
 
 impl Key {
-    pub(crate) fn standing(&mut self) -> Standing<'_> {
+    pub(crate) fn lifecycle_mut(&mut self) -> LifecycleMut<'_> {
         let has_material = !self.life.awaits_import;
-        Standing { state: &mut self.state, phase: &mut self.life.phase, has_material }
+        LifecycleMut { state: &mut self.state, phase: &mut self.life.phase, has_material }
     }
 
     /// Returns the time of the key's next scheduled activation, deactivation or expiry.
-    pub fn next_date(&self) -> Option<Time> {
+    pub fn next_transition_at(&self) -> Option<Time> {
         let of_phase = match self.life.phase {
             Phase::PreActive => self.life.activate_at,
             Phase::Active => self.life.deactivate_at,
@@ -145,25 +153,25 @@ impl Key {
     ///
     /// Expiry only schedules the destruction, which runs once a majority's clocks confirm the time.
     #[must_use]
-    pub fn at(mut self, now: Time) -> Self {
-        if self.next_date().is_none_or(|next| next > now) {
+    pub fn as_of(mut self, now: Time) -> Self {
+        if self.next_transition_at().is_none_or(|next| next > now) {
             return self;
         }
-        let has_come = |date: Option<Time>| date.is_some_and(|date| date <= now);
-        if has_come(self.life.activate_at) {
-            self.standing().take(&Step::Activate, now);
+        let is_due = |date: Option<Time>| date.is_some_and(|date| date <= now);
+        if is_due(self.life.activate_at) {
+            self.lifecycle_mut().apply_step(&LifecycleStep::Activate, now);
         }
-        if has_come(self.life.deactivate_at) && self.life.phase == Phase::Active {
-            self.standing().take(&Step::Deactivate, now);
+        if is_due(self.life.deactivate_at) && self.life.phase == Phase::Active {
+            self.lifecycle_mut().apply_step(&LifecycleStep::Deactivate, now);
         }
         if let Some(date) = self.life.expires_at.take_if(|date| *date <= now) {
             let at = self.state.destroy_at().map_or(date, |scheduled| scheduled.min(date));
             let end = if self.deletion_protection {
-                Step::Disable
+                LifecycleStep::Disable
             } else {
-                Step::ScheduleDestruction { at }
+                LifecycleStep::ScheduleDestruction { at }
             };
-            self.standing().take(&end, now);
+            self.lifecycle_mut().apply_step(&end, now);
         }
         self
     }

@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use model_types::{Algorithm, KeyId, KeyName, Label, Namespace, Purpose, Revision, Time, Version};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::lifecycle::{Imported, Life, Phase};
-use super::state::{Key, KeyState, KeyVersion, Rotation, Traits, Wrapped};
+use super::lifecycle::{ImportMetadata, KeyLifecycle, Phase};
+use super::state::{Key, KeyState, KeyTraits, KeyVersion, Rotation, WrappedMaterial};
 
 #[derive(Deserialize, Serialize)]
 struct StoredKey<'a> {
@@ -41,12 +41,12 @@ enum StoredTraits<'a> {
     Exportable,
     Hsm,
     ExportableHsm,
-    WithLife(Traits, Cow<'a, Life>),
+    WithLife(KeyTraits, Cow<'a, KeyLifecycle>),
 }
 
 impl Serialize for Key {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let traits = match (self.life == Life::default()).then(|| self.traits.number()) {
+        let traits = match (self.life == KeyLifecycle::default()).then(|| self.traits.to_bits()) {
             Some(0) => StoredTraits::Plain,
             Some(1) => StoredTraits::Exportable,
             Some(2) => StoredTraits::Hsm,
@@ -77,12 +77,13 @@ impl Serialize for Key {
 impl<'de> Deserialize<'de> for Key {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let stored = StoredKey::deserialize(deserializer)?;
-        let older = |number| (Traits::from_number(number).unwrap_or_default(), Life::default());
+        let legacy =
+            |number| (KeyTraits::from_bits(number).unwrap_or_default(), KeyLifecycle::default());
         let (traits, life) = match stored.traits {
-            StoredTraits::Plain => older(0),
-            StoredTraits::Exportable => older(1),
-            StoredTraits::Hsm => older(2),
-            StoredTraits::ExportableHsm => older(3),
+            StoredTraits::Plain => legacy(0),
+            StoredTraits::Exportable => legacy(1),
+            StoredTraits::Hsm => legacy(2),
+            StoredTraits::ExportableHsm => legacy(3),
             StoredTraits::WithLife(traits, life) => (traits, life.into_owned()),
         };
         Ok(Self {
@@ -116,11 +117,11 @@ struct StoredVersion {
 
 #[derive(Deserialize, Serialize)]
 enum StoredState {
-    Enabled(Wrapped),
-    Disabled(Wrapped),
-    DestructionScheduled { wrapped: Wrapped, at: Time },
+    Enabled(WrappedMaterial),
+    Disabled(WrappedMaterial),
+    DestructionScheduled { wrapped: WrappedMaterial, at: Time },
     Destroyed { at: Time },
-    WithLife(KeyState, Option<Wrapped>, Phase, Option<Imported>),
+    WithLife(KeyState, Option<WrappedMaterial>, Phase, Option<ImportMetadata>),
 }
 
 impl Serialize for KeyVersion {
@@ -151,14 +152,14 @@ impl<'de> Deserialize<'de> for KeyVersion {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let StoredVersion { version, created_at, state, revision } =
             StoredVersion::deserialize(deserializer)?;
-        let older = |state, wrapped| (state, wrapped, Phase::Active, None);
+        let legacy = |state, wrapped| (state, wrapped, Phase::Active, None);
         let (state, wrapped, phase, imported) = match state {
-            StoredState::Enabled(wrapped) => older(KeyState::Enabled, Some(wrapped)),
-            StoredState::Disabled(wrapped) => older(KeyState::Disabled, Some(wrapped)),
+            StoredState::Enabled(wrapped) => legacy(KeyState::Enabled, Some(wrapped)),
+            StoredState::Disabled(wrapped) => legacy(KeyState::Disabled, Some(wrapped)),
             StoredState::DestructionScheduled { wrapped, at } => {
-                older(KeyState::DestructionScheduled { at }, Some(wrapped))
+                legacy(KeyState::DestructionScheduled { at }, Some(wrapped))
             }
-            StoredState::Destroyed { at } => older(KeyState::Destroyed { at }, None),
+            StoredState::Destroyed { at } => legacy(KeyState::Destroyed { at }, None),
             StoredState::WithLife(state, wrapped, phase, imported) => {
                 (state, wrapped, phase, imported)
             }

@@ -3,19 +3,23 @@
 use model_types::limits::{CHAIN_MAX, CHAIN_PART_BYTES, PUBLISHED_KEYS_MAX};
 use model_types::{KeyId, Namespace, Revision, Time, Version};
 
-use super::lifecycle::{LIFE_FORMAT, Staging, Sweep, Transition};
-use super::record_keys::{self as at, Due};
+use super::lifecycle::{LIFECYCLE_FORMAT, LegacyKeyScan, Staging, Transition};
+use super::record_keys::{self as at, ScheduledAction};
 use super::residual_copies::Deletion;
 use super::settings::KeySettings;
 use super::state::{Key, KeyState, KeyVersion};
 use crate::machine::records::{parse, range, read};
-use crate::machine::{Broken, Records, tables};
+use crate::machine::{Records, StateReadError, tables};
 
-pub fn key(records: &impl Records, ns: &Namespace, name: &str) -> Result<Option<Key>, Broken> {
+pub fn key(
+    records: &impl Records,
+    ns: &Namespace,
+    name: &str,
+) -> Result<Option<Key>, StateReadError> {
     read(records, &at::key(ns, name))
 }
 
-pub fn key_by_id(records: &impl Records, id: KeyId) -> Result<Option<Key>, Broken> {
+pub fn key_by_id(records: &impl Records, id: KeyId) -> Result<Option<Key>, StateReadError> {
     match read::<(Namespace, String)>(records, &at::key_name(id))? {
         Some((namespace, name)) => key(records, &namespace, &name),
         None => Ok(None),
@@ -28,7 +32,7 @@ pub fn keys(
     ns: &Namespace,
     after: Option<&str>,
     limit: usize,
-) -> Result<Vec<Key>, Broken> {
+) -> Result<Vec<Key>, StateReadError> {
     let after = after.map(|name| at::key(ns, name));
     records
         .scan(&at::keys(ns), after.as_deref(), limit)?
@@ -42,7 +46,7 @@ pub fn all_keys(
     records: &impl Records,
     after: Option<&Key>,
     limit: usize,
-) -> Result<Vec<Key>, Broken> {
+) -> Result<Vec<Key>, StateReadError> {
     let after = after.map(|key| at::key(&key.namespace, &key.name));
     let found = records.scan(&at::all_keys(), after.as_deref(), limit)?;
     found.iter().map(|(record, bytes)| parse(record, bytes)).collect()
@@ -53,7 +57,7 @@ pub fn keys_by_id(
     records: &impl Records,
     after: Option<KeyId>,
     limit: usize,
-) -> Result<Vec<Key>, Broken> {
+) -> Result<Vec<Key>, StateReadError> {
     let after = after.map(at::key_name);
     let found = records.scan(&[tables::KEY_NAME], after.as_deref(), limit)?;
     let named = found.iter().map(|(record, bytes)| parse::<(Namespace, String)>(record, bytes));
@@ -67,7 +71,7 @@ pub fn count_keys(
     records: &impl Records,
     after: Option<KeyId>,
     limit: usize,
-) -> Result<(usize, Option<KeyId>), Broken> {
+) -> Result<(usize, Option<KeyId>), StateReadError> {
     let after = after.map(at::key_name);
     let found = records.scan(&[tables::KEY_NAME], after.as_deref(), limit)?;
     let last = found.last().map(|(record, _)| at::parse_key_name(record)).transpose()?;
@@ -78,12 +82,15 @@ pub fn version(
     records: &impl Records,
     id: KeyId,
     v: Version,
-) -> Result<Option<KeyVersion>, Broken> {
+) -> Result<Option<KeyVersion>, StateReadError> {
     read(records, &at::version(id, v))
 }
 
 /// The latest version, if it was staged and has never been primary.
-pub fn staged_version(records: &impl Records, key: &Key) -> Result<Option<KeyVersion>, Broken> {
+pub fn staged_version(
+    records: &impl Records,
+    key: &Key,
+) -> Result<Option<KeyVersion>, StateReadError> {
     match read(records, &at::staged(key.id, key.latest()))? {
         Some(Staging::Waiting) => version(records, key.id, key.latest()),
         Some(Staging::Promoted { .. }) | None => Ok(None),
@@ -96,7 +103,7 @@ pub fn versions(
     id: KeyId,
     after: Option<Version>,
     limit: usize,
-) -> Result<Vec<KeyVersion>, Broken> {
+) -> Result<Vec<KeyVersion>, StateReadError> {
     let after = after.map(|version| at::version(id, version));
     records
         .scan(&at::versions(id), after.as_deref(), limit)?
@@ -107,34 +114,37 @@ pub fn versions(
 
 /// Returns a key's recent state changes, oldest first. The creation entry is synthesized until the
 /// first change is stored.
-pub fn transitions(records: &impl Records, key: &Key) -> Result<Vec<Transition>, Broken> {
+pub fn transitions(records: &impl Records, key: &Key) -> Result<Vec<Transition>, StateReadError> {
     let created = |by| {
-        let (state, at) = (key.state.word(), key.created_at);
+        let (state, at) = (key.state.kind(), key.created_at);
         Transition { version: None, state, at, by, revision: Revision(0) }
     };
     let stored = read(records, &at::transitions(key.id))?;
     Ok(stored.unwrap_or_else(|| key.life.owner.clone().map(created).into_iter().collect()))
 }
 
-pub fn key_settings(records: &impl Records) -> Result<KeySettings, Broken> {
+pub fn key_settings(records: &impl Records) -> Result<KeySettings, StateReadError> {
     Ok(read(records, &at::key_settings())?.unwrap_or_default())
 }
 
 /// Returns the keys that are published in a namespace's JWKS.
-pub fn published(records: &impl Records, namespace: &Namespace) -> Result<Vec<Key>, Broken> {
+pub fn published(
+    records: &impl Records,
+    namespace: &Namespace,
+) -> Result<Vec<Key>, StateReadError> {
     let ids = range(records, &at::all_published(namespace), None, PUBLISHED_KEYS_MAX)?;
     ids.into_iter().filter_map(|id| key_by_id(records, id).transpose()).collect()
 }
 
 /// Returns the keys that their owners must rotate manually after a restore or a lost HSM.
 #[cfg(test)]
-pub fn left_out(records: &impl Records, limit: usize) -> Result<Vec<Key>, Broken> {
-    let found = records.scan(&[tables::LEFT_OUT], None, limit)?;
+pub fn skipped_rotations(records: &impl Records, limit: usize) -> Result<Vec<Key>, StateReadError> {
+    let found = records.scan(&[tables::SKIPPED_ROTATION], None, limit)?;
     let key = |record: &[u8]| key_by_id(records, at::parse_key_name(record)?);
     found.iter().filter_map(|(record, _)| key(record).transpose()).collect()
 }
 
-pub fn last_deletion(records: &impl Records) -> Result<Option<Deletion>, Broken> {
+pub fn last_deletion(records: &impl Records) -> Result<Option<Deletion>, StateReadError> {
     read(records, &at::deletion())
 }
 
@@ -144,8 +154,8 @@ pub fn next_chain(
     records: &impl Records,
     id: KeyId,
     after: Version,
-) -> Result<Option<(Version, Vec<u8>)>, Broken> {
-    let (all, behind) = (tables::key_of(tables::CHAIN, &[&id.0]), at::chain(id, after));
+) -> Result<Option<(Version, Vec<u8>)>, StateReadError> {
+    let (all, behind) = (tables::record_key(tables::CHAIN, &[&id.0]), at::chain(id, after));
     let behind = [behind, vec![u8::MAX]].concat();
     let parts = records.scan(&all, Some(&behind), CHAIN_MAX / CHAIN_PART_BYTES)?;
     let Some((_, first)) = parts.first().and_then(|(record, _)| record.split_last()) else {
@@ -155,7 +165,7 @@ pub fn next_chain(
     for (record, part) in parts.iter().filter(|(record, _)| record.starts_with(first)) {
         chain.extend(parse::<Vec<u8>>(record, part)?);
     }
-    Ok(Some((tables::version_of(first, 1)?.1, chain)))
+    Ok(Some((tables::parse_version_at(first, 1)?.1, chain)))
 }
 
 /// Returns the wrapping key for an import into `target`, if it is unused and has not expired.
@@ -164,20 +174,21 @@ pub fn import_key(
     target: KeyId,
     id: KeyId,
     now: Time,
-) -> Result<Option<Key>, Broken> {
+) -> Result<Option<Key>, StateReadError> {
     let found = key(records, &Namespace::system(), &Key::import_key_name(target, id))?;
-    Ok(found.map(|key| key.at(now)).filter(|key| key.state == KeyState::Enabled))
+    Ok(found.map(|key| key.as_of(now)).filter(|key| key.state == KeyState::Enabled))
 }
 
 /// Whether any scheduled key maintenance other than destruction is due at `now`.
-pub fn has_dates_due(records: &impl Records, now: Time) -> Result<bool, Broken> {
-    for kind in [Due::Date, Due::Retire, Due::Material] {
+pub fn has_transitions_due(records: &impl Records, now: Time) -> Result<bool, StateReadError> {
+    for kind in [ScheduledAction::Date, ScheduledAction::Retire, ScheduledAction::Material] {
         if !due(records, kind, now, 1)?.is_empty() {
             return Ok(true);
         }
     }
-    let knows_life = crate::view::cluster(records)?.is_some_and(|it| it.format >= LIFE_FORMAT);
-    Ok(knows_life && read(records, &at::sweep())? != Some(Sweep::Done))
+    let supports_lifecycle =
+        crate::view::cluster(records)?.is_some_and(|it| it.format >= LIFECYCLE_FORMAT);
+    Ok(supports_lifecycle && read(records, &at::sweep())? != Some(LegacyKeyScan::Done))
 }
 
 /// Keys whose rotation is due at `now`.
@@ -185,8 +196,11 @@ pub fn rotations_due(
     records: &impl Records,
     now: Time,
     limit: usize,
-) -> Result<Vec<KeyId>, Broken> {
-    Ok(due(records, Due::Rotate, now, limit)?.into_iter().map(|(_, id, _)| id).collect())
+) -> Result<Vec<KeyId>, StateReadError> {
+    Ok(due(records, ScheduledAction::Rotate, now, limit)?
+        .into_iter()
+        .map(|(_, id, _)| id)
+        .collect())
 }
 
 /// Returns the keys and individual versions whose destruction is due at `now`.
@@ -194,19 +208,21 @@ pub fn destructions_due(
     records: &impl Records,
     now: Time,
     limit: usize,
-) -> Result<Vec<(KeyId, Option<Version>)>, Broken> {
-    let keys = due(records, Due::DestroyKey, now, limit)?.into_iter().map(|(_, id, _)| (id, None));
-    let versions = due(records, Due::DestroyVersion, now, limit)?;
+) -> Result<Vec<(KeyId, Option<Version>)>, StateReadError> {
+    let keys = due(records, ScheduledAction::DestroyKey, now, limit)?
+        .into_iter()
+        .map(|(_, id, _)| (id, None));
+    let versions = due(records, ScheduledAction::DestroyVersion, now, limit)?;
     let versions = versions.into_iter().map(|(_, id, version)| (id, Some(version)));
     Ok(keys.chain(versions).take(limit).collect())
 }
 
 pub(super) fn due(
     records: &impl Records,
-    kind: Due,
+    kind: ScheduledAction,
     now: Time,
     limit: usize,
-) -> Result<Vec<(Time, KeyId, Version)>, Broken> {
+) -> Result<Vec<(Time, KeyId, Version)>, StateReadError> {
     let found = records.scan(&at::all_due(kind), None, limit)?;
     found
         .iter()

@@ -7,10 +7,10 @@ use super::change::KitChange;
 use super::state::{KITS_MAX, Kit};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_kits(&mut self, change: &KitChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_kits(&mut self, change: &KitChange) -> Result<Receipt, ApplyError> {
         match change {
             KitChange::PinKit(new) => self.pin_kit(&new.kit),
             KitChange::DropKit(it) => self.drop_kit(it.id),
@@ -19,7 +19,7 @@ impl<R: Records> Applying<'_, R> {
 
     /// Registers a recovery kit. The operators' signatures are not checked here: each node verifies
     /// them before wrapping a KEK for the kit.
-    fn pin_kit(&mut self, new: &Kit) -> Result<Receipt, Stop> {
+    fn pin_kit(&mut self, new: &Kit) -> Result<Receipt, ApplyError> {
         let lineage = self.cluster()?.lineage;
         let statement: KitStatement = decode(&new.statement)
             .map_err(|error| Reject::Invalid(format!("the kit's statement: {error}")))?;
@@ -35,9 +35,9 @@ impl<R: Records> Applying<'_, R> {
             .into());
         }
         let record = at::kit(statement.id);
-        if let Some(held) = read::<Kit>(&self.draft, &record)? {
-            if held.statement == new.statement {
-                return Ok(Receipt::Kit(Box::new(held)));
+        if let Some(stored) = read::<Kit>(&self.draft, &record)? {
+            if stored.statement == new.statement {
+                return Ok(Receipt::Kit(Box::new(stored)));
             }
             return Err(Reject::AlreadyExists(format!("the kit {}", statement.id)).into());
         }
@@ -57,7 +57,7 @@ impl<R: Records> Applying<'_, R> {
 
     /// Removes a recovery kit. KEKs already wrapped for it stay until their epochs are retired; the
     /// next epoch excludes the kit.
-    fn drop_kit(&mut self, id: KitId) -> Result<Receipt, Stop> {
+    fn drop_kit(&mut self, id: KitId) -> Result<Receipt, ApplyError> {
         let record = at::kit(id);
         let dropped = read::<Kit>(&self.draft, &record)?
             .ok_or_else(|| Reject::NotFound(format!("the kit {id}")))?;
@@ -66,7 +66,7 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Deletes all escrowed copies of an epoch's KEK, so that no recovery kit can recover it.
-    pub(crate) fn drop_escrow(&mut self, epoch: Epoch) -> Result<(), Stop> {
+    pub(crate) fn drop_escrow(&mut self, epoch: Epoch) -> Result<(), ApplyError> {
         for kit in view::escrow(&self.draft, epoch)?.into_keys() {
             self.draft.remove(at::escrow(epoch, kit));
         }

@@ -31,7 +31,7 @@ impl KitChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::PinKit(_) => true,
             Self::DropKit(_) => false,

@@ -2,20 +2,20 @@
 
 use model_types::{Epoch, KitId};
 
-use crate::machine::Broken;
-use crate::machine::tables::{self, key_of, malformed};
+use crate::machine::StateReadError;
+use crate::machine::tables::{self, malformed, record_key};
 
 pub(crate) fn kit(id: KitId) -> Vec<u8> {
-    key_of(tables::KIT, &[&id.0])
+    record_key(tables::KIT, &[&id.0])
 }
 pub(crate) fn escrow(epoch: Epoch, kit: KitId) -> Vec<u8> {
-    key_of(tables::ESCROW, &[&epoch.0.to_be_bytes(), &kit.0])
+    record_key(tables::ESCROW, &[&epoch.0.to_be_bytes(), &kit.0])
 }
 pub(crate) fn escrows(epoch: Epoch) -> Vec<u8> {
-    key_of(tables::ESCROW, &[&epoch.0.to_be_bytes()])
+    record_key(tables::ESCROW, &[&epoch.0.to_be_bytes()])
 }
 /// Extracts the recovery kit's id from the storage key of an escrowed KEK.
-pub(crate) fn parse_escrow(record: &[u8]) -> Result<KitId, Broken> {
+pub(crate) fn parse_escrow(record: &[u8]) -> Result<KitId, StateReadError> {
     let kit = record.get(5..).and_then(|kit| kit.try_into().ok());
     kit.map(KitId).ok_or_else(|| malformed(record))
 }

@@ -6,22 +6,25 @@ use model_types::{Epoch, KitId};
 
 use super::record_keys as at;
 use super::state::Kit;
-use crate::machine::records::{WHOLE, parse, read, table};
-use crate::machine::{Broken, Records, tables};
+use crate::machine::records::{FULL_SCAN_LIMIT, parse, read, table};
+use crate::machine::{Records, StateReadError, tables};
 
 /// Returns all registered recovery kits.
-pub fn kits(records: &impl Records) -> Result<Vec<Kit>, Broken> {
+pub fn kits(records: &impl Records) -> Result<Vec<Kit>, StateReadError> {
     table(records, tables::KIT)
 }
 
-pub fn kit(records: &impl Records, id: KitId) -> Result<Option<Kit>, Broken> {
+pub fn kit(records: &impl Records, id: KitId) -> Result<Option<Kit>, StateReadError> {
     read(records, &at::kit(id))
 }
 
 /// Returns an epoch's KEK as wrapped for each recovery kit, including kits that were removed since.
-pub fn escrow(records: &impl Records, epoch: Epoch) -> Result<BTreeMap<KitId, Vec<u8>>, Broken> {
+pub fn escrow(
+    records: &impl Records,
+    epoch: Epoch,
+) -> Result<BTreeMap<KitId, Vec<u8>>, StateReadError> {
     records
-        .scan(&at::escrows(epoch), None, WHOLE)?
+        .scan(&at::escrows(epoch), None, FULL_SCAN_LIMIT)?
         .iter()
         .map(|(record, bytes)| Ok((at::parse_escrow(record)?, parse(record, bytes)?)))
         .collect()

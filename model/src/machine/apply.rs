@@ -8,20 +8,20 @@ use std::collections::BTreeSet;
 use model_types::{Revision, Time};
 
 use super::change::Change;
-use super::clock::MAX_JUMP;
-use super::command::{Answer, Command, Outcome};
-use super::context::{Applying, Stop};
+use super::clock::CLOCK_JUMP_MAX;
+use super::command::{Command, CommandResponse, Outcome};
+use super::context::{ApplyContext, ApplyError};
 use super::deduplication;
 use super::principal::Principal;
 use super::receipt::Receipt;
-use super::records::{Broken, Changes, Records, read};
+use super::records::{Changes, Records, StateReadError, read};
 use super::reject::Reject;
 use crate::at;
 use crate::cluster::FORMAT_OLDEST;
 
 /// The maximum size of a record that contains caller-supplied text. The store handles records of up
 /// to 4 KiB well; the margin is for later state changes, timestamps and stored receipts.
-const MAX_BROUGHT: usize = 3_900;
+const RECORD_BYTES_MAX: usize = 3_900;
 
 /// What a command does to the state and to the audit log.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
@@ -32,7 +32,7 @@ pub struct Effects {
     /// The index of the command's audit leaf. For a retried operation, this is the original leaf.
     pub recorded: Option<u64>,
     /// Whether the change took effect now, as opposed to being rejected or recognized as a retry.
-    pub is_made: bool,
+    pub is_applied: bool,
 }
 
 /// Applies the committed command at this Raft term and index. The result is deterministic, and a
@@ -45,32 +45,40 @@ pub fn apply(
     records: &impl Records,
     (term, index): (u64, u64),
     command: &Command,
-) -> Result<(Effects, Outcome), Broken> {
-    if let Some((outcome, recorded)) = deduplication::repeated(records, command.operation)? {
+) -> Result<(Effects, Outcome), StateReadError> {
+    if let Some((outcome, recorded)) =
+        deduplication::find_applied_operation(records, command.operation)?
+    {
         return Ok((Effects { recorded, ..Effects::default() }, outcome));
     }
     let now = read::<Time>(records, &at::clock())?.unwrap_or_default();
     let begin = |now| {
         let (operation, head) = (command.operation, read(records, &at::audit_head())?);
         let by = command.by.clone();
-        Ok(Applying { term, operation, by, head, ..Applying::new(records, Revision(index), now) })
+        Ok(ApplyContext {
+            term,
+            operation,
+            by,
+            head,
+            ..ApplyContext::new(records, Revision(index), now)
+        })
     };
     let mut applying = begin(now)?;
     let outcome = match applying.run(command) {
         Ok((answer, _)) if answer.replayed => Ok(answer),
         Ok((answer, recorded)) => {
-            return Ok((Effects { recorded, is_made: true, ..applying.finish() }, Ok(answer)));
+            return Ok((Effects { recorded, is_applied: true, ..applying.finish() }, Ok(answer)));
         }
-        Err(Stop::Rejected(reject)) => Err(reject),
-        Err(Stop::Broken(broken)) => return Err(broken),
+        Err(ApplyError::Rejected(reject)) => Err(reject),
+        Err(ApplyError::Unreadable(broken)) => return Err(broken),
     };
     // Write no audit leaf for the cluster's own commands, or for `ClockAhead`, which the proposer
     // retries.
     if command.by == Principal::Cluster || matches!(outcome, Err(Reject::ClockAhead { .. })) {
         return Ok((Effects::default(), outcome));
     }
-    let mut applying = begin(command.at.clamp(now, now.plus(MAX_JUMP)))?;
-    applying.append_owed();
+    let mut applying = begin(command.at.clamp(now, now.plus(CLOCK_JUMP_MAX)))?;
+    applying.append_pending_leaf();
     let recorded = match &outcome {
         Ok(answer) => {
             applying.append_change(command, merkle_log::Outcome::Replayed, Ok(&answer.receipt))
@@ -80,35 +88,35 @@ pub fn apply(
     Ok((Effects { recorded, ..applying.finish() }, outcome))
 }
 
-impl<R: Records> Applying<'_, R> {
-    fn run(&mut self, command: &Command) -> Result<(Answer, Option<u64>), Stop> {
-        if let Some(answer) = self.recall(command)? {
+impl<R: Records> ApplyContext<'_, R> {
+    fn run(&mut self, command: &Command) -> Result<(CommandResponse, Option<u64>), ApplyError> {
+        if let Some(answer) = self.find_idempotent_result(command)? {
             return Ok((answer, None));
         }
-        self.advance(command)?;
-        self.append_owed();
-        self.vouch(&command.by)?;
-        if let Some(basis) = command.basis()
-            && let Some(what) = basis.moved(&self.draft, self.now, &mut BTreeSet::new())?
+        self.advance_clock(command)?;
+        self.append_pending_leaf();
+        self.check_caller(&command.by)?;
+        if let Some(basis) = command.read_set()
+            && let Some(what) = basis.find_conflict(&self.draft, self.now, &mut BTreeSet::new())?
         {
             return Err(Reject::Superseded(what.into()).into());
         }
         // Delete expired records first, so that they do not count against limits.
         self.expire(command)?;
-        self.make_room(command)?;
-        self.gate(command)?;
+        self.reserve_idempotency_key(command)?;
+        self.check_format(command)?;
         let receipt = self.change(&command.change)?;
         let recorded = if has_leaf(command) {
             self.append_change(command, merkle_log::Outcome::Done, Ok(&receipt))?
         } else {
             None
         };
-        self.remember(command, &receipt, recorded)?;
-        self.bound(command)?;
-        Ok((Answer { receipt, replayed: false }, recorded))
+        self.store_result(command, &receipt, recorded)?;
+        self.check_record_size(command)?;
+        Ok((CommandResponse { receipt, replayed: false }, recorded))
     }
 
-    fn append_owed(&mut self) {
+    fn append_pending_leaf(&mut self) {
         if let Some(leaf) = self.head.as_mut().and_then(|head| head.owed.take()) {
             self.append(*leaf);
         }
@@ -122,14 +130,14 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Rejects a change that the active state format does not support yet.
-    fn gate(&self, command: &Command) -> Result<(), Stop> {
+    fn check_format(&self, command: &Command) -> Result<(), ApplyError> {
         if command.change.format() > FORMAT_OLDEST {
-            command.change.fits_format(self.cluster()?.format)?;
+            command.change.check_format(self.cluster()?.format)?;
         }
         Ok(())
     }
 
-    fn change(&mut self, change: &Change) -> Result<Receipt, Stop> {
+    fn change(&mut self, change: &Change) -> Result<Receipt, ApplyError> {
         match change {
             Change::Key(change) => self.change_keys(change),
             Change::Kek(change) => self.change_kek(change),
@@ -153,12 +161,12 @@ impl<R: Records> Applying<'_, R> {
 
     /// Rejects a change that writes an oversized record. Only changes with caller-supplied text are
     /// checked, and with a margin, so that a revocation never fails because of size.
-    fn bound(&self, command: &Command) -> Result<(), Stop> {
-        let bytes = self.draft.largest();
-        if command.change.brings_text() && bytes > MAX_BROUGHT {
-            let why =
-                format!("the record takes {bytes} bytes, but must take at most {MAX_BROUGHT}");
-            return Err(Reject::Invalid(why).into());
+    fn check_record_size(&self, command: &Command) -> Result<(), ApplyError> {
+        let bytes = self.draft.largest_record_size();
+        if command.change.stores_caller_text() && bytes > RECORD_BYTES_MAX {
+            let message =
+                format!("the record takes {bytes} bytes, but must take at most {RECORD_BYTES_MAX}");
+            return Err(Reject::Invalid(message).into());
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use model_types::Scope;
 
 use super::receipt::Receipt;
 use super::reject::Reject;
-use super::typed_change::Asks;
+use super::typed_change::TypedChange;
 use crate::audit::AuditChange;
 
 macro_rules! nouns {
@@ -37,9 +37,9 @@ macro_rules! nouns {
 
             /// Whether this change stores caller-supplied text, so that its record size must be
             /// checked.
-            pub(crate) fn brings_text(&self) -> bool {
+            pub(crate) fn stores_caller_text(&self) -> bool {
                 match self {
-                    $(Self::$noun(change) => change.brings_text(),)+
+                    $(Self::$noun(change) => change.stores_caller_text(),)+
                 }
             }
         }
@@ -57,7 +57,7 @@ macro_rules! nouns {
 impl Change {
     /// Rejects the change if state format `current` does not support it. Proposers must check this
     /// too, because a replica on an older release would apply the change differently.
-    pub fn fits_format(&self, current: u16) -> Result<(), Reject> {
+    pub fn check_format(&self, current: u16) -> Result<(), Reject> {
         let needed = self.format();
         if current < needed { Err(Reject::NeedsFormat { needed, current }) } else { Ok(()) }
     }
@@ -81,17 +81,17 @@ impl Change {
     }
 
     /// Whether this change only writes audit records and usage counts for requests.
-    pub fn is_record(&self) -> bool {
+    pub fn is_audit_only(&self) -> bool {
         matches!(self, Self::Use(_) | Self::Audit(AuditChange::Tally(_)))
     }
 
     /// Returns the scope that the caller must be authorized for, if the change itself names one.
     pub fn scope(&self) -> Option<Scope> {
         if let Self::Key(change) = self {
-            let (namespace, name, _) = change.about();
+            let (namespace, name, _) = change.affected_key();
             return Some(Scope::Key(namespace.clone(), name.clone()));
         }
-        if let Self::Policy(change) = self { Some(change.about().0.clone()) } else { None }
+        if let Self::Policy(change) = self { Some(change.scope_and_id().0.clone()) } else { None }
     }
 
     /// Returns the state format that this change activates, if it is a format upgrade.
@@ -103,7 +103,7 @@ impl Change {
     }
 }
 
-impl Asks for Change {
+impl TypedChange for Change {
     type Group = Self;
     type Receipt = Receipt;
 }

@@ -2,14 +2,14 @@
 
 use model_types::{Namespace, OperationId, Time};
 use serde::{Deserialize, Serialize};
-use trust::{Undecodable, decode, decode_first, encode};
+use trust::{RecordDecodeError, decode, decode_first, encode};
 
 use super::attribution::Attribution;
 use super::change::Change;
 use super::principal::Principal;
 use super::receipt::Receipt;
 use super::reject::Reject;
-use crate::operations::Basis;
+use crate::operations::ReadSet;
 
 /// The payload of one Raft log entry: a change, who requested it, and when.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
@@ -30,7 +30,7 @@ pub struct Command {
 
 impl Command {
     /// Returns the read set that the command's authorization depended on.
-    pub fn basis(&self) -> Option<&Basis> {
+    pub fn read_set(&self) -> Option<&ReadSet> {
         self.attribution.as_ref()?.basis.as_deref()
     }
 
@@ -41,11 +41,11 @@ impl Command {
         bytes
     }
 
-    pub fn from_bytes(bytes: &[u8]) -> Result<Self, Undecodable> {
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, RecordDecodeError> {
         let (command, rest) = decode_first(bytes)?;
         let attribution = (!rest.is_empty()).then(|| decode(rest)).transpose();
         Ok(Self {
-            attribution: attribution.map_err(|_| Undecodable::Trailing(rest.len()))?,
+            attribution: attribution.map_err(|_| RecordDecodeError::Trailing(rest.len()))?,
             ..command
         })
     }
@@ -63,10 +63,10 @@ pub struct Idempotency {
 /// The result of a successful command, and whether it was replayed from an earlier request with the
 /// same `Idempotency-Key`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub struct Answer {
+pub struct CommandResponse {
     pub receipt: Receipt,
     pub replayed: bool,
 }
 
 /// The result of applying a command. A rejected command changes only the audit log.
-pub type Outcome = Result<Answer, Reject>;
+pub type Outcome = Result<CommandResponse, Reject>;

@@ -4,7 +4,7 @@ use model_types::{OperationId, Revision, Time};
 
 use super::draft::Draft;
 use super::principal::Principal;
-use super::records::{Broken, Records, read};
+use super::records::{Records, StateReadError, read};
 use super::reject::Reject;
 use crate::at;
 use crate::audit::AuditHead;
@@ -12,26 +12,26 @@ use crate::cluster::Cluster;
 
 /// Why applying a command failed: it was rejected, or the state could not be read.
 #[derive(Debug)]
-pub(crate) enum Stop {
+pub(crate) enum ApplyError {
     Rejected(Reject),
-    Broken(Broken),
+    Unreadable(StateReadError),
 }
 
-impl From<Reject> for Stop {
+impl From<Reject> for ApplyError {
     fn from(reject: Reject) -> Self {
         Self::Rejected(reject)
     }
 }
 
-impl From<Broken> for Stop {
-    fn from(broken: Broken) -> Self {
-        Self::Broken(broken)
+impl From<StateReadError> for ApplyError {
+    fn from(broken: StateReadError) -> Self {
+        Self::Unreadable(broken)
     }
 }
 
 /// The working state while one command is applied: pending writes, the new revision and the
 /// replicated clock. Each entity's module adds its handlers as methods.
-pub(crate) struct Applying<'a, R> {
+pub(crate) struct ApplyContext<'a, R> {
     pub(crate) draft: Draft<'a, R>,
     pub(crate) revision: Revision,
     pub(crate) now: Time,
@@ -44,7 +44,7 @@ pub(crate) struct Applying<'a, R> {
     pub(crate) leaves: Vec<u8>,
 }
 
-impl<'a, R: Records> Applying<'a, R> {
+impl<'a, R: Records> ApplyContext<'a, R> {
     pub(crate) fn new(records: &'a R, revision: Revision, now: Time) -> Self {
         let (draft, operation) = (Draft::new(records), OperationId([0; 16]));
         let by = Principal::Cluster;
@@ -55,7 +55,7 @@ impl<'a, R: Records> Applying<'a, R> {
         self.head.as_ref().ok_or_else(Reject::no_audit_log)
     }
 
-    pub(crate) fn cluster(&self) -> Result<Cluster, Stop> {
+    pub(crate) fn cluster(&self) -> Result<Cluster, ApplyError> {
         Ok(read(&self.draft, &at::cluster())?.ok_or(Reject::Uninitialised)?)
     }
 }

@@ -9,43 +9,43 @@ use serde::{Deserialize, Serialize};
 use model_types::{Namespace, OperationId, Span, Time, TokenId};
 
 use super::change::Change;
-use super::command::{Answer, Command, Idempotency, Outcome};
-use super::context::{Applying, Stop};
-use super::expiry::Expiring;
+use super::command::{Command, CommandResponse, Idempotency, Outcome};
+use super::context::{ApplyContext, ApplyError};
+use super::expiry::ExpiryEntry;
 use super::principal::Principal;
 use super::receipt::Receipt;
-use super::records::{Broken, Records, parse, read};
+use super::records::{Records, StateReadError, parse, read};
 use super::reject::Reject;
-use super::tables::{self, key_of, time_of};
+use super::tables::{self, parse_time_at, record_key};
 use crate::at;
 use crate::cluster::{ClusterChange, Settings};
 
 /// How long an operation id is kept for deduplication. This is far longer than any node retries.
 const OPERATION_WINDOW: Span = Span(10 * 60 * 1000);
 /// The maximum number of unexpired idempotency keys per principal.
-const MOST_ANSWERED: u64 = 10_000;
+const IDEMPOTENCY_KEYS_MAX: u64 = 10_000;
 /// Expired records removed with each change: more than a change adds, so none pile up.
-const SWEPT_AT_ONCE: usize = 4;
+const EXPIRIES_PER_CHANGE: usize = 4;
 /// The number of expired records that each periodic `Tick` command removes.
-const SWEPT_BY_TICK: usize = 256;
+const EXPIRIES_PER_TICK: usize = 256;
 
 #[derive(Deserialize, Serialize)]
-pub(crate) struct Answered {
+pub(crate) struct IdempotencyRecord {
     fingerprint: [u8; 32],
-    memory: Memory,
+    memory: StoredResult,
 }
 
 #[derive(Deserialize, Serialize)]
-pub(crate) enum Memory {
+pub(crate) enum StoredResult {
     Kept(Receipt),
     /// The response contained a secret, so only the credential's id is stored.
     Secret(TokenId),
     /// A stored result together with the index of its audit leaf.
-    Recorded(Box<Memory>, u64),
+    Recorded(Box<StoredResult>, u64),
 }
 
-impl Memory {
-    fn of(receipt: &Receipt) -> Self {
+impl StoredResult {
+    fn from_receipt(receipt: &Receipt) -> Self {
         match receipt {
             Receipt::Token(token) => Self::Secret(token.id),
             Receipt::JoinToken(token) => Self::Secret(token.id),
@@ -69,116 +69,124 @@ impl Memory {
         }
     }
 
-    fn answer(self, replayed: bool) -> Result<Answer, Reject> {
+    fn into_response(self, replayed: bool) -> Result<CommandResponse, Reject> {
         match self {
-            Self::Kept(receipt) => Ok(Answer { receipt, replayed }),
+            Self::Kept(receipt) => Ok(CommandResponse { receipt, replayed }),
             Self::Secret(id) => Err(Reject::AlreadyDone { id }),
-            Self::Recorded(memory, _) => memory.answer(replayed),
+            Self::Recorded(memory, _) => memory.into_response(replayed),
         }
     }
 }
 
 /// Returns the stored result and audit leaf index if this operation was already applied.
-pub(super) fn repeated(
+pub(super) fn find_applied_operation(
     records: &impl Records,
     operation: OperationId,
-) -> Result<Option<(Outcome, Option<u64>)>, Broken> {
-    Ok(read::<Memory>(records, &at::done(operation))?.map(|memory| {
-        let leaf = if let Memory::Recorded(_, leaf) = memory { Some(leaf) } else { None };
-        (memory.answer(false), leaf)
+) -> Result<Option<(Outcome, Option<u64>)>, StateReadError> {
+    Ok(read::<StoredResult>(records, &at::applied_operation(operation))?.map(|memory| {
+        let leaf = if let StoredResult::Recorded(_, leaf) = memory { Some(leaf) } else { None };
+        (memory.into_response(false), leaf)
     }))
 }
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Returns the stored result of an earlier command with the same idempotency key.
-    pub(super) fn recall(&self, command: &Command) -> Result<Option<Answer>, Stop> {
-        let Some(Idempotency { namespace, key, fingerprint }) = named(command) else {
+    pub(super) fn find_idempotent_result(
+        &self,
+        command: &Command,
+    ) -> Result<Option<CommandResponse>, ApplyError> {
+        let Some(Idempotency { namespace, key, fingerprint }) = idempotency_key(command) else {
             return Ok(None);
         };
-        let record = at::answered(&command.by, namespace, key);
-        match read::<Answered>(&self.draft, &record)? {
+        let record = at::idempotency(&command.by, namespace, key);
+        match read::<IdempotencyRecord>(&self.draft, &record)? {
             None => Ok(None),
             Some(answered) if answered.fingerprint != *fingerprint => {
                 Err(Reject::IdempotencyKeyReused.into())
             }
-            Some(answered) => Ok(Some(answered.memory.answer(true)?)),
+            Some(answered) => Ok(Some(answered.memory.into_response(true)?)),
         }
     }
 
     /// Counts the command's idempotency key against the caller's limit, and rejects the command if
     /// the limit is reached.
-    pub(super) fn make_room(&mut self, command: &Command) -> Result<(), Stop> {
-        if named(command).is_none() {
+    pub(super) fn reserve_idempotency_key(&mut self, command: &Command) -> Result<(), ApplyError> {
+        if idempotency_key(command).is_none() {
             return Ok(());
         }
-        let record = at::answered_count(&command.by);
+        let record = at::idempotency_count(&command.by);
         let live = read::<u64>(&self.draft, &record)?.unwrap_or(0);
-        if live >= MOST_ANSWERED {
+        if live >= IDEMPOTENCY_KEYS_MAX {
             return Err(Reject::TooManyIdempotencyKeys.into());
         }
         self.draft.put(record, &(live + 1));
         Ok(())
     }
 
-    pub(super) fn remember(
+    pub(super) fn store_result(
         &mut self,
         command: &Command,
         receipt: &Receipt,
         leaf: Option<u64>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), ApplyError> {
         // The cluster's own changes use compare-and-set, so they are safe to repeat without
         // deduplication.
         if command.by == Principal::Cluster {
             return Ok(());
         }
         let memory = match leaf {
-            Some(leaf) => Memory::Recorded(Box::new(Memory::of(receipt)), leaf),
-            None => Memory::of(receipt),
+            Some(leaf) => {
+                StoredResult::Recorded(Box::new(StoredResult::from_receipt(receipt)), leaf)
+            }
+            None => StoredResult::from_receipt(receipt),
         };
-        self.draft.put(at::done(command.operation), &memory);
+        self.draft.put(at::applied_operation(command.operation), &memory);
         self.draft.put(
             at::expiry(self.now.plus(OPERATION_WINDOW), command.operation),
-            &Expiring::Operation(command.operation),
+            &ExpiryEntry::Operation(command.operation),
         );
-        if let Some(idempotency) = named(command) {
+        if let Some(idempotency) = idempotency_key(command) {
             let settings = read::<Settings>(&self.draft, &at::settings())?.unwrap_or_default();
             let window = settings.idempotency_window;
-            let record = at::answered(&command.by, &idempotency.namespace, &idempotency.key);
-            let memory = Memory::of(receipt);
-            self.draft.put(record, &Answered { fingerprint: idempotency.fingerprint, memory });
+            let record = at::idempotency(&command.by, &idempotency.namespace, &idempotency.key);
+            let memory = StoredResult::from_receipt(receipt);
+            self.draft
+                .put(record, &IdempotencyRecord { fingerprint: idempotency.fingerprint, memory });
             self.draft.put(
                 at::expiry(self.now.plus(window), command.operation),
-                &Expiring::Answered { by: command.by.clone(), idempotency: idempotency.clone() },
+                &ExpiryEntry::Answered { by: command.by.clone(), idempotency: idempotency.clone() },
             );
         }
         Ok(())
     }
 
     /// Deletes a bounded number of expired records.
-    pub(super) fn expire(&mut self, command: &Command) -> Result<(), Stop> {
+    pub(super) fn expire(&mut self, command: &Command) -> Result<(), ApplyError> {
         // Audit-only commands add no expiring records, and are too frequent to scan the queue each
         // time.
-        if command.change.is_record() {
+        if command.change.is_audit_only() {
             return Ok(());
         }
         let is_tick = matches!(command.change, Change::Cluster(ClusterChange::Tick(_)));
-        let most = if is_tick { SWEPT_BY_TICK } else { SWEPT_AT_ONCE };
-        for (record, value) in self.draft.scan(&at::expiries(), None, most)? {
+        let max = if is_tick { EXPIRIES_PER_TICK } else { EXPIRIES_PER_CHANGE };
+        for (record, value) in self.draft.scan(&at::expiries(), None, max)? {
             if at::parse_expiry(&record)? > self.now {
                 break;
             }
-            match parse::<Expiring>(&record, &value)? {
-                Expiring::Operation(operation) => self.draft.remove(at::done(operation)),
-                Expiring::Record(lapsed) => self.lapse(lapsed)?,
-                Expiring::Answered { by, idempotency } => {
-                    let count = at::answered_count(&by);
+            match parse::<ExpiryEntry>(&record, &value)? {
+                ExpiryEntry::Operation(operation) => {
+                    self.draft.remove(at::applied_operation(operation))
+                }
+                ExpiryEntry::Record(lapsed) => self.expire_record(lapsed)?,
+                ExpiryEntry::Answered { by, idempotency } => {
+                    let count = at::idempotency_count(&by);
                     let live = read::<u64>(&self.draft, &count)?.unwrap_or(1);
                     match live.saturating_sub(1) {
                         0 => self.draft.remove(count),
                         left => self.draft.put(count, &left),
                     }
                     let Idempotency { namespace, key, .. } = idempotency;
-                    self.draft.remove(at::answered(&by, &namespace, &key));
+                    self.draft.remove(at::idempotency(&by, &namespace, &key));
                 }
             }
             self.draft.remove(record);
@@ -188,35 +196,37 @@ impl<R: Records> Applying<'_, R> {
 }
 
 /// Returns the command's idempotency key. The cluster's own commands never have one.
-fn named(command: &Command) -> Option<&Idempotency> {
+fn idempotency_key(command: &Command) -> Option<&Idempotency> {
     command.idempotency.as_ref().filter(|_| command.by != Principal::Cluster)
 }
 
 /// Storage keys of the deduplication and expiry records.
-pub(crate) mod place {
-    use super::{Broken, Namespace, OperationId, Principal, Time, key_of, tables, time_of};
+pub(crate) mod record_keys {
+    use super::{
+        Namespace, OperationId, Principal, StateReadError, Time, parse_time_at, record_key, tables,
+    };
 
-    pub(crate) fn done(operation: OperationId) -> Vec<u8> {
-        key_of(tables::DONE, &[&operation.0])
+    pub(crate) fn applied_operation(operation: OperationId) -> Vec<u8> {
+        record_key(tables::APPLIED_OPERATION, &[&operation.0])
     }
     /// The storage key for an idempotency key. NUL is a safe separator because principals and
     /// namespaces cannot contain it.
-    pub(crate) fn answered(principal: &Principal, namespace: &Namespace, key: &str) -> Vec<u8> {
+    pub(crate) fn idempotency(principal: &Principal, namespace: &Namespace, key: &str) -> Vec<u8> {
         let principal = principal.to_string();
         let parts = [principal.as_bytes(), &[0], namespace.as_bytes(), &[0], key.as_bytes()];
-        key_of(tables::ANSWERED, &parts)
+        record_key(tables::IDEMPOTENCY, &parts)
     }
-    pub(crate) fn answered_count(principal: &Principal) -> Vec<u8> {
-        key_of(tables::ANSWERED_COUNT, &[principal.to_string().as_bytes()])
+    pub(crate) fn idempotency_count(principal: &Principal) -> Vec<u8> {
+        record_key(tables::IDEMPOTENCY_COUNT, &[principal.to_string().as_bytes()])
     }
     pub(crate) fn expiry(at: Time, operation: OperationId) -> Vec<u8> {
-        key_of(tables::EXPIRY, &[&at.0.to_be_bytes(), &operation.0])
+        record_key(tables::EXPIRY, &[&at.0.to_be_bytes(), &operation.0])
     }
     pub(crate) fn expiries() -> Vec<u8> {
         vec![tables::EXPIRY]
     }
     /// Extracts the expiry time from the storage key of an expiry queue entry.
-    pub(crate) fn parse_expiry(record: &[u8]) -> Result<Time, Broken> {
-        time_of(record, 1)
+    pub(crate) fn parse_expiry(record: &[u8]) -> Result<Time, StateReadError> {
+        parse_time_at(record, 1)
     }
 }

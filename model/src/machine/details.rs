@@ -21,6 +21,6 @@ pub(crate) fn list(items: impl IntoIterator<Item: ToString>) -> Option<String> {
 }
 
 /// Joins items with commas. Returns `None` for an empty list, which omits the detail.
-pub(crate) fn listed(items: impl IntoIterator<Item: ToString>) -> Option<String> {
+pub(crate) fn non_empty_list(items: impl IntoIterator<Item: ToString>) -> Option<String> {
     list(items).filter(|text| !text.is_empty())
 }

@@ -6,18 +6,18 @@ use std::ops::Bound;
 use serde::Serialize;
 use trust::encode;
 
-use super::records::{Broken, Changes, Record, Records};
+use super::records::{Changes, Record, Records, StateReadError};
 
 /// An overlay of pending writes on the stored records, so that a command reads its own writes.
 #[derive(Debug)]
 pub struct Draft<'a, R> {
-    below: &'a R,
+    base: &'a R,
     changes: Changes,
 }
 
 impl<'a, R: Records> Draft<'a, R> {
     pub fn new(below: &'a R) -> Self {
-        Self { below, changes: Changes::new() }
+        Self { base: below, changes: Changes::new() }
     }
 
     pub fn put<T: Serialize>(&mut self, key: Vec<u8>, value: &T) {
@@ -29,7 +29,7 @@ impl<'a, R: Records> Draft<'a, R> {
     }
 
     /// Returns the size in bytes of the largest pending record.
-    pub(crate) fn largest(&self) -> usize {
+    pub(crate) fn largest_record_size(&self) -> usize {
         self.changes.values().flatten().map(Vec::len).max().unwrap_or(0)
     }
 
@@ -39,10 +39,10 @@ impl<'a, R: Records> Draft<'a, R> {
 }
 
 impl<R: Records> Records for Draft<'_, R> {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
         match self.changes.get(key) {
             Some(change) => Ok(change.clone()),
-            None => self.below.get(key),
+            None => self.base.get(key),
         }
     }
 
@@ -51,10 +51,8 @@ impl<R: Records> Records for Draft<'_, R> {
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<Record>, Broken> {
-        scan_over(&self.changes, prefix, after, limit, |limit| {
-            self.below.scan(prefix, after, limit)
-        })
+    ) -> Result<Vec<Record>, StateReadError> {
+        scan_over(&self.changes, prefix, after, limit, |limit| self.base.scan(prefix, after, limit))
     }
 }
 
@@ -65,8 +63,8 @@ pub fn scan_over(
     prefix: &[u8],
     after: Option<&[u8]>,
     limit: usize,
-    below: impl FnOnce(usize) -> Result<Vec<Record>, Broken>,
-) -> Result<Vec<Record>, Broken> {
+    below: impl FnOnce(usize) -> Result<Vec<Record>, StateReadError>,
+) -> Result<Vec<Record>, StateReadError> {
     let start = after.filter(|after| *after > prefix).unwrap_or(prefix);
     let changed = changes
         .range::<[u8], _>((Bound::Included(start), Bound::Unbounded))

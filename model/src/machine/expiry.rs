@@ -4,13 +4,13 @@ use model_types::{OperationId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::command::Idempotency;
-use super::context::Applying;
+use super::context::ApplyContext;
 use super::principal::Principal;
 use super::records::Records;
-use super::tables::{self, key_of};
+use super::tables::{self, record_key};
 
 #[derive(Deserialize, Serialize)]
-pub(crate) enum Expiring {
+pub(crate) enum ExpiryEntry {
     Operation(OperationId),
     Answered {
         by: Principal,
@@ -20,12 +20,12 @@ pub(crate) enum Expiring {
     Record(Vec<u8>),
 }
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Schedules an expiry check for `record` at time `end`.
-    pub(crate) fn lapse_at(&mut self, end: Option<Time>, record: Vec<u8>) {
+    pub(crate) fn schedule_expiry(&mut self, end: Option<Time>, record: Vec<u8>) {
         if let Some(end) = end {
-            let place = key_of(tables::EXPIRY, &[&end.0.to_be_bytes(), &record]);
-            self.draft.put(place, &Expiring::Record(record));
+            let queue_key = record_key(tables::EXPIRY, &[&end.0.to_be_bytes(), &record]);
+            self.draft.put(queue_key, &ExpiryEntry::Record(record));
         }
     }
 }

@@ -22,12 +22,12 @@ pub enum Principal {
     Machine(MachineId),
     /// Unrecognized principal text from a stored command. No caller can authenticate as this
     /// variant.
-    Recorded(String),
+    Unrecognized(String),
 }
 
 /// The subject of a role binding: a principal, or a group written as `group:<issuer>/<name>`.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub enum Holder {
+pub enum RoleHolder {
     Principal(Principal),
     Group(Name, String),
 }
@@ -42,8 +42,12 @@ impl Principal {
         let found = match text.split_once(':')? {
             ("token", id) => Self::Token(TokenId::parse(id)?),
             ("machine", id) => Self::Machine(MachineId::parse(id)?),
-            ("user", rest) => issued(rest).map(|(issuer, name)| Self::User(issuer, name))?,
-            ("service", rest) => issued(rest).map(|(issuer, name)| Self::Service(issuer, name))?,
+            ("user", rest) => {
+                parse_qualified_name(rest).map(|(issuer, name)| Self::User(issuer, name))?
+            }
+            ("service", rest) => {
+                parse_qualified_name(rest).map(|(issuer, name)| Self::Service(issuer, name))?
+            }
             _ => return None,
         };
         // Token and machine ids must be lowercase.
@@ -53,35 +57,37 @@ impl Principal {
     pub fn issuer(&self) -> Option<&Name> {
         match self {
             Self::User(issuer, _) | Self::Service(issuer, _) => Some(issuer),
-            Self::Cluster | Self::Token(_) | Self::Machine(_) | Self::Recorded(_) => None,
+            Self::Cluster | Self::Token(_) | Self::Machine(_) | Self::Unrecognized(_) => None,
         }
     }
 
     /// Converts the principal to its representation in audit leaves.
-    pub fn who(&self) -> merkle_log::Who {
+    pub fn audit_actor(&self) -> merkle_log::AuditActor {
         match self {
-            Self::Cluster => merkle_log::Who::Cluster,
-            Self::Token(id) => merkle_log::Who::Token(id.0),
-            Self::User(..) | Self::Service(..) | Self::Machine(_) | Self::Recorded(_) => {
-                merkle_log::Who::Named(self.to_string())
+            Self::Cluster => merkle_log::AuditActor::Cluster,
+            Self::Token(id) => merkle_log::AuditActor::Token(id.0),
+            Self::User(..) | Self::Service(..) | Self::Machine(_) | Self::Unrecognized(_) => {
+                merkle_log::AuditActor::Named(self.to_string())
             }
         }
     }
 
     /// Parses a stored principal. Unrecognized text is preserved, because stored data must
     /// re-encode to the same bytes.
-    fn read(text: String) -> Self {
+    fn from_stored(text: String) -> Self {
         if text == Self::CLUSTER {
             return Self::Cluster;
         }
-        Self::parse(&text).unwrap_or(Self::Recorded(text))
+        Self::parse(&text).unwrap_or(Self::Unrecognized(text))
     }
 }
 
-impl Holder {
+impl RoleHolder {
     pub fn parse(text: &str) -> Option<Self> {
         match text.strip_prefix("group:") {
-            Some(rest) => issued(rest).map(|(issuer, name)| Self::Group(issuer, name)),
+            Some(rest) => {
+                parse_qualified_name(rest).map(|(issuer, name)| Self::Group(issuer, name))
+            }
             None => Principal::parse(text).map(Self::Principal),
         }
     }
@@ -89,7 +95,7 @@ impl Holder {
 
 /// Parses `<issuer>/<name>`. Control characters are rejected, because NUL separates the parts of
 /// storage keys.
-fn issued(text: &str) -> Option<(Name, String)> {
+fn parse_qualified_name(text: &str) -> Option<(Name, String)> {
     let (issuer, name) = text.split_once('/')?;
     let fits = (1..=SUBJECT_NAME_MAX).contains(&name.len()) && is_plain_line(name);
     Name::new(issuer).ok().filter(|_| fits).map(|issuer| (issuer, name.to_owned()))
@@ -103,12 +109,12 @@ impl fmt::Display for Principal {
             Self::User(issuer, name) => write!(f, "user:{issuer}/{name}"),
             Self::Service(issuer, name) => write!(f, "service:{issuer}/{name}"),
             Self::Machine(id) => write!(f, "machine:{id}"),
-            Self::Recorded(text) => f.write_str(text),
+            Self::Unrecognized(text) => f.write_str(text),
         }
     }
 }
 
-impl fmt::Display for Holder {
+impl fmt::Display for RoleHolder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Principal(principal) => principal.fmt(f),
@@ -117,16 +123,16 @@ impl fmt::Display for Holder {
     }
 }
 
-impl Serialize for Holder {
+impl Serialize for RoleHolder {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&self.to_string())
     }
 }
 
-impl<'de> Deserialize<'de> for Holder {
+impl<'de> Deserialize<'de> for RoleHolder {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        Ok(Self::parse(&text).unwrap_or(Self::Principal(Principal::Recorded(text))))
+        Ok(Self::parse(&text).unwrap_or(Self::Principal(Principal::Unrecognized(text))))
     }
 }
 
@@ -138,7 +144,7 @@ impl Serialize for Principal {
 
 impl<'de> Deserialize<'de> for Principal {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        String::deserialize(deserializer).map(Self::read)
+        String::deserialize(deserializer).map(Self::from_stored)
     }
 }
 
@@ -152,15 +158,15 @@ mod tests {
         for (text, principal) in [
             ("cluster".to_owned(), Principal::Cluster),
             (format!("token:{token}"), Principal::Token(token)),
-            ("token:alice".to_owned(), Principal::Recorded("token:alice".into())),
+            ("token:alice".to_owned(), Principal::Unrecognized("token:alice".into())),
             (
                 format!("token:{}", "AB".repeat(16)),
-                Principal::Recorded(format!("token:{}", "AB".repeat(16))),
+                Principal::Unrecognized(format!("token:{}", "AB".repeat(16))),
             ),
-            (String::new(), Principal::Recorded(String::new())),
+            (String::new(), Principal::Unrecognized(String::new())),
         ] {
             assert_eq!(principal.to_string(), text);
-            assert_eq!(Principal::read(text), principal);
+            assert_eq!(Principal::from_stored(text), principal);
         }
     }
 }

@@ -4,7 +4,7 @@
 use model_types::{KeyId, Revision, TokenId};
 use serde::{Deserialize, Serialize};
 
-use crate::access::{Binding, Machine, Put, Token};
+use crate::access::{Binding, Machine, PutOutcome, Token};
 use crate::cluster::{KekPolicy, Settings};
 use crate::joins::{Join, JoinToken};
 use crate::kek::KekEpoch;
@@ -12,7 +12,7 @@ use crate::keys::{Key, KeyVersion};
 use crate::kits::Kit;
 use crate::members::Member;
 use crate::namespaces::NamespaceRecord;
-use crate::operations::Verdicts;
+use crate::operations::CommitVerdicts;
 use crate::sinks::Sink;
 
 /// The result of a successful command. Variant indexes are stored, so add new variants at the end.
@@ -37,7 +37,7 @@ pub enum Receipt {
     Settings(Box<Settings>, Revision),
     Kit(Box<Kit>),
     KekPolicy(Box<Settings>, Box<KekPolicy>, Revision),
-    Verdicts(Verdicts),
+    Verdicts(CommitVerdicts),
     /// The created or updated audit sink, without its secret.
     Sink(Box<Sink>),
     Binding(Box<Binding>),
@@ -45,7 +45,7 @@ pub enum Receipt {
     /// The id of a new machine login secret.
     Secret(TokenId),
     Namespace(Box<NamespaceRecord>),
-    Put(Put),
+    Put(PutOutcome),
 }
 
 /// Extracts the typed result of a specific change from a [`Receipt`].
@@ -87,14 +87,14 @@ receipts! {
     Receipt::Epoch(epoch) => KekEpoch: *epoch,
     Receipt::Rewrapped(count) => u32: count,
     Receipt::Settings(settings, revision) => (Settings, Revision): (*settings, revision),
-    Receipt::Verdicts(verdicts) => Verdicts: verdicts,
+    Receipt::Verdicts(verdicts) => CommitVerdicts: verdicts,
     Receipt::Sink(sink) => Sink: *sink,
     Receipt::Kit(kit) => Kit: *kit,
     Receipt::Binding(binding) => Binding: *binding,
     Receipt::Machine(machine) => Machine: *machine,
     Receipt::Secret(id) => TokenId: id,
     Receipt::Namespace(namespace) => NamespaceRecord: *namespace,
-    Receipt::Put(put) => Put: put,
+    Receipt::Put(put) => PutOutcome: put,
     Receipt::KekPolicy(settings, policy, revision) =>
         (Settings, KekPolicy, Revision): (*settings, *policy, revision),
 }

@@ -11,7 +11,7 @@ use trust::decode;
 /// The replicated state is corrupt or unreadable. The replica must stop.
 #[derive(Clone, Debug, Error)]
 #[error("a record cannot be read: {0}")]
-pub struct Broken(pub String);
+pub struct StateReadError(pub String);
 
 /// The key and the value of one record.
 pub type Record = (Vec<u8>, Vec<u8>);
@@ -19,7 +19,7 @@ pub type Record = (Vec<u8>, Vec<u8>);
 /// Read access to the state. It is backed by a snapshot and sled in a replica, and by a map in
 /// restores and tests.
 pub trait Records {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken>;
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError>;
 
     /// Up to `limit` records whose key begins with `prefix` and is greater than `after`, in order.
     fn scan(
@@ -27,14 +27,14 @@ pub trait Records {
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<Record>, Broken>;
+    ) -> Result<Vec<Record>, StateReadError>;
 }
 
 /// What to put (`Some`) or remove (`None`), by record key.
 pub type Changes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
 
 impl Records for BTreeMap<Vec<u8>, Vec<u8>> {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
         Ok(BTreeMap::get(self, key).cloned())
     }
 
@@ -43,7 +43,7 @@ impl Records for BTreeMap<Vec<u8>, Vec<u8>> {
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<Record>, Broken> {
+    ) -> Result<Vec<Record>, StateReadError> {
         let from = after.filter(|after| *after > prefix).unwrap_or(prefix).to_vec();
         Ok(self
             .range(from..)
@@ -59,22 +59,22 @@ impl Records for BTreeMap<Vec<u8>, Vec<u8>> {
 pub(crate) fn read<T: DeserializeOwned>(
     records: &impl Records,
     key: &[u8],
-) -> Result<Option<T>, Broken> {
+) -> Result<Option<T>, StateReadError> {
     records.get(key)?.map(|bytes| parse(key, &bytes)).transpose()
 }
 
 /// Decodes a record. The error includes the record's key.
-pub(crate) fn parse<T: DeserializeOwned>(key: &[u8], bytes: &[u8]) -> Result<T, Broken> {
-    decode(bytes).map_err(|error| Broken(format!("record {key:02x?}: {error}")))
+pub(crate) fn parse<T: DeserializeOwned>(key: &[u8], bytes: &[u8]) -> Result<T, StateReadError> {
+    decode(bytes).map_err(|error| StateReadError(format!("record {key:02x?}: {error}")))
 }
 
 /// Reads all records of a small table, such as members or KEK epochs.
 pub(crate) fn table<T: DeserializeOwned>(
     records: &impl Records,
     table: u8,
-) -> Result<Vec<T>, Broken> {
+) -> Result<Vec<T>, StateReadError> {
     records
-        .scan(&[table], None, WHOLE)?
+        .scan(&[table], None, FULL_SCAN_LIMIT)?
         .iter()
         .map(|(record, bytes)| parse(record, bytes))
         .collect()
@@ -87,7 +87,7 @@ pub(crate) fn range<T: DeserializeOwned>(
     prefix: &[u8],
     after: Option<&[u8]>,
     limit: usize,
-) -> Result<Vec<T>, Broken> {
+) -> Result<Vec<T>, StateReadError> {
     let after = after.map(|after| [prefix, after].concat());
     let found = records.scan(prefix, after.as_deref(), limit)?;
     found.iter().map(|(record, bytes)| parse(record, bytes)).collect()
@@ -95,4 +95,4 @@ pub(crate) fn range<T: DeserializeOwned>(
 
 /// The scan limit for reading a whole table. It exceeds the size of any table that is read this
 /// way.
-pub(crate) const WHOLE: usize = 100_000;
+pub(crate) const FULL_SCAN_LIMIT: usize = 100_000;

@@ -66,13 +66,13 @@ impl Reject {
         Self::NotFound("the audit log, which requires state format 4,".into())
     }
 
-    pub fn no_access() -> Self {
+    pub fn access_control_unavailable() -> Self {
         Self::NotFound("this access control feature, which requires state format 4,".into())
     }
 
     /// Fails if an expected revision is given and differs from the current one. A missing record
     /// has revision 0.
-    pub(crate) fn unless_expected(
+    pub(crate) fn check_revision(
         expected: Option<Revision>,
         current: Option<Revision>,
     ) -> Result<(), Self> {
@@ -84,9 +84,9 @@ impl Reject {
         }
     }
 
-    pub fn not_rotated() -> Self {
-        let why = "an imported key cannot be rotated by the cluster: import with `new_version`";
-        Self::UnsupportedForKey(why.into())
+    pub fn imported_key_rotation() -> Self {
+        let message = "an imported key cannot be rotated by the cluster: import with `new_version`";
+        Self::UnsupportedForKey(message.into())
     }
 
     /// Returns the outcome to record in the audit leaf. A command that lost a race is `Superseded`,

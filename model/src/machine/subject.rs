@@ -39,7 +39,9 @@ impl Change {
                 | AccessChange::NoteGroups(_) => None,
             },
             Self::Namespace(change) => change.name().map(ToString::to_string),
-            Self::Policy(change) => Some(format!("{} of {}", change.about().1, change.about().0)),
+            Self::Policy(change) => {
+                Some(format!("{} of {}", change.scope_and_id().1, change.scope_and_id().0))
+            }
             Self::Issuer(change) => Some(change.name().to_string()),
             Self::Member(change) => match change {
                 MemberChange::SetStanding(it) => {
@@ -96,7 +98,7 @@ impl Change {
 }
 
 fn key(change: &KeyChange) -> String {
-    match change.about() {
+    match change.affected_key() {
         (_, name, Some(version)) => format!("{name} v{version}"),
         (_, name, None) => name.to_string(),
     }
@@ -107,18 +109,18 @@ mod tests {
     use model_types::{KeyName, Namespace, NodeId, TokenId, Version};
 
     use super::*;
-    use crate::{DisableVersion, RevokeToken, SetStanding, Standing, Target};
+    use crate::{DisableVersion, KeyChangeTarget, MembershipState, RevokeToken, SetStanding};
 
     #[test]
     fn a_log_names_what_was_changed() {
         let name = KeyName::new("payments").unwrap();
-        let target = Target { namespace: Namespace::default(), name, revision: None };
+        let target = KeyChangeTarget { namespace: Namespace::default(), name, revision: None };
         let token = TokenId([7; 16]);
         for (change, subject) in [
             (Change::from(DisableVersion { target, version: Version(3) }), "payments v3".into()),
             (RevokeToken { id: token }.into(), token.to_string()),
             (
-                SetStanding { node: NodeId(2), standing: Standing::Removed }.into(),
+                SetStanding { node: NodeId(2), standing: MembershipState::Removed }.into(),
                 "node 2, Removed".into(),
             ),
         ] {

@@ -5,7 +5,7 @@
 
 use model_types::{KeyId, Scope, Time, Version};
 
-use super::records::Broken;
+use super::records::StateReadError;
 
 pub(crate) const KEY: u8 = 1;
 pub(crate) const KEY_NAME: u8 = 2;
@@ -16,12 +16,12 @@ pub(crate) const MEMBER: u8 = 6;
 pub(crate) const EPOCH: u8 = 7;
 pub(crate) const JOIN_TOKEN: u8 = 8;
 pub(crate) const JOIN: u8 = 9;
-pub(crate) const DONE: u8 = 10;
-pub(crate) const ANSWERED: u8 = 11;
+pub(crate) const APPLIED_OPERATION: u8 = 10;
+pub(crate) const IDEMPOTENCY: u8 = 11;
 pub(crate) const EXPIRY: u8 = 12;
-pub(crate) const ANSWERED_COUNT: u8 = 13;
-pub(crate) const UNDER: u8 = 14;
-pub(crate) const UNDER_COUNT: u8 = 15;
+pub(crate) const IDEMPOTENCY_COUNT: u8 = 13;
+pub(crate) const EPOCH_VERSION: u8 = 14;
+pub(crate) const EPOCH_VERSION_COUNT: u8 = 15;
 pub(crate) const DUE: u8 = 16;
 pub(crate) const CLUSTER: u8 = 17;
 pub(crate) const SETTINGS: u8 = 18;
@@ -41,7 +41,7 @@ pub(crate) const NEXT_AUTHORITY: u8 = 31;
 pub(crate) const FORMER_AUTHORITY: u8 = 32;
 pub(crate) const RETIRED: u8 = 33;
 pub(crate) const OPERATORS: u8 = 34;
-pub(crate) const FOUNDING: u8 = 35;
+pub(crate) const BOOTSTRAP: u8 = 35;
 pub(crate) const CERTIFICATE_NAMES: u8 = 36;
 pub(crate) const DEVELOPMENT: u8 = 37;
 pub(crate) const AUDIT_HEAD: u8 = 38;
@@ -61,7 +61,7 @@ pub(crate) const PUBLISHED: u8 = 51;
 pub(crate) const CHAIN: u8 = 52;
 pub(crate) const KEY_SETTINGS: u8 = 53;
 pub(crate) const SWEEP: u8 = 54;
-pub(crate) const LEFT_OUT: u8 = 55;
+pub(crate) const SKIPPED_ROTATION: u8 = 55;
 pub(crate) const DELETION: u8 = 56;
 pub(crate) const ACCESS: u8 = 57;
 pub(crate) const NAMESPACE: u8 = 58;
@@ -69,12 +69,12 @@ pub(crate) const COUNTS: u8 = 59;
 pub(crate) const ACCOUNT: u8 = 60;
 pub(crate) const TOKEN_DETAILS: u8 = 61;
 pub(crate) const TOKEN_NAME: u8 = 62;
-pub(crate) const OFFSPRING: u8 = 63;
+pub(crate) const DESCENDANT: u8 = 63;
 pub(crate) const BINDING: u8 = 64;
 pub(crate) const BINDING_OF: u8 = 65;
 pub(crate) const GROUP_BINDING: u8 = 66;
 pub(crate) const POLICY: u8 = 67;
-pub(crate) const NAMING: u8 = 68;
+pub(crate) const MACHINE_POLICY: u8 = 68;
 pub(crate) const ISSUER: u8 = 69;
 pub(crate) const ISSUER_PART: u8 = 70;
 pub(crate) const ISSUER_FETCH: u8 = 71;
@@ -82,16 +82,16 @@ pub(crate) const MACHINE: u8 = 72;
 pub(crate) const MACHINE_NAME: u8 = 73;
 pub(crate) const SECRET: u8 = 74;
 pub(crate) const SECRET_DIGEST: u8 = 75;
-pub(crate) const REFUSED: u8 = 76;
-pub(crate) const SIGHTING: u8 = 77;
+pub(crate) const DENIED_CREDENTIAL: u8 = 76;
+pub(crate) const GROUP_OBSERVATION: u8 = 77;
 pub(crate) const KEY_COUNT: u8 = 78;
-pub(crate) const SINGLING: u8 = 79;
+pub(crate) const TARGETED_FORBID: u8 = 79;
 pub(crate) const STAGED: u8 = 80;
 pub(crate) const ACCEPTANCE: u8 = 81;
 
 /// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
 /// come last.
-pub(crate) fn key_of(table: u8, parts: &[&[u8]]) -> Vec<u8> {
+pub(crate) fn record_key(table: u8, parts: &[&[u8]]) -> Vec<u8> {
     let mut key = vec![table];
     for part in parts {
         key.extend_from_slice(part);
@@ -109,7 +109,10 @@ pub(crate) fn scope_part(scope: &Scope) -> Vec<u8> {
 }
 
 /// Parses a key id and version from a storage key, starting at byte offset `from`.
-pub(crate) fn version_of(record: &[u8], from: usize) -> Result<(KeyId, Version), Broken> {
+pub(crate) fn parse_version_at(
+    record: &[u8],
+    from: usize,
+) -> Result<(KeyId, Version), StateReadError> {
     let parts = || {
         let (id, version) = record.get(from..)?.split_first_chunk()?;
         Some((KeyId(*id), Version(u32::from_be_bytes(version.try_into().ok()?))))
@@ -118,11 +121,11 @@ pub(crate) fn version_of(record: &[u8], from: usize) -> Result<(KeyId, Version),
 }
 
 /// Parses a timestamp from a storage key, starting at byte offset `from`.
-pub(crate) fn time_of(record: &[u8], from: usize) -> Result<Time, Broken> {
+pub(crate) fn parse_time_at(record: &[u8], from: usize) -> Result<Time, StateReadError> {
     let at = record.get(from..).and_then(|rest| rest.split_first_chunk());
     at.map(|(at, _)| Time(u64::from_be_bytes(*at))).ok_or_else(|| malformed(record))
 }
 
-pub(crate) fn malformed(record: &[u8]) -> Broken {
-    Broken(format!("the record key {record:02x?} does not parse"))
+pub(crate) fn malformed(record: &[u8]) -> StateReadError {
+    StateReadError(format!("the record key {record:02x?} does not parse"))
 }

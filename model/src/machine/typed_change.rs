@@ -1,7 +1,7 @@
 //! The macro with which each entity declares its changes.
 
 /// Associates a change type with the enum that contains it and with the type of its result.
-pub trait Asks {
+pub trait TypedChange {
     type Group;
     type Receipt;
 }
@@ -25,7 +25,7 @@ macro_rules! changes {
                 }
             }
 
-            impl $crate::Asks for $change {
+            impl $crate::TypedChange for $change {
                 type Group = $group;
                 type Receipt = $receipt;
             }

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use model_types::{MemberRole, NodeId};
 
 use super::change::MemberChange;
-use super::state::{Member, Standing};
+use super::state::{Member, MembershipState};
 use super::{record_keys as at, view};
 use crate::machine::records::read;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_members(&mut self, change: &MemberChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_members(&mut self, change: &MemberChange) -> Result<Receipt, ApplyError> {
         match change {
             MemberChange::SetStanding(it) => self.set_standing(it.node, it.standing),
             MemberChange::MoveMember(it) => {
@@ -21,12 +21,16 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    pub(crate) fn set_standing(&mut self, node: NodeId, to: Standing) -> Result<Receipt, Stop> {
+    pub(crate) fn set_standing(
+        &mut self,
+        node: NodeId,
+        to: MembershipState,
+    ) -> Result<Receipt, ApplyError> {
         let mut member = self.member(node)?;
-        if member.standing == Standing::Removed {
+        if member.standing == MembershipState::Removed {
             return Err(Reject::WrongState(format!("node {node} was removed")).into());
         }
-        if to == Standing::Removed && self.voters()? == BTreeSet::from([node]) {
+        if to == MembershipState::Removed && self.voters()? == BTreeSet::from([node]) {
             return Err(Reject::WrongState(format!(
                 "node {node} is the last voter: let another one join first"
             ))
@@ -42,7 +46,7 @@ impl<R: Records> Applying<'_, R> {
         api_address: &str,
         peer_address: &str,
         zone: Option<&String>,
-    ) -> Result<Receipt, Stop> {
+    ) -> Result<Receipt, ApplyError> {
         let mut member = self.member(node)?;
         member.api_address = api_address.into();
         member.peer_address = peer_address.into();
@@ -50,12 +54,12 @@ impl<R: Records> Applying<'_, R> {
         self.put_member(&member)
     }
 
-    pub(crate) fn member(&self, node: NodeId) -> Result<Member, Stop> {
+    pub(crate) fn member(&self, node: NodeId) -> Result<Member, ApplyError> {
         Ok(read(&self.draft, &at::member(node))?
             .ok_or_else(|| Reject::NotFound(format!("node {node}")))?)
     }
 
-    pub(crate) fn put_member(&mut self, member: &Member) -> Result<Receipt, Stop> {
+    pub(crate) fn put_member(&mut self, member: &Member) -> Result<Receipt, ApplyError> {
         let mut cluster = self.cluster()?;
         cluster.revision = self.revision;
         self.draft.put(crate::at::cluster(), &cluster);
@@ -64,11 +68,11 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Returns the current members whose configured role is voter.
-    pub(crate) fn voters(&self) -> Result<BTreeSet<NodeId>, Stop> {
+    pub(crate) fn voters(&self) -> Result<BTreeSet<NodeId>, ApplyError> {
         Ok(view::members(&self.draft)?
             .into_iter()
             .filter(|Member { role, standing, .. }| {
-                *role == MemberRole::Voter && *standing != Standing::Removed
+                *role == MemberRole::Voter && *standing != MembershipState::Removed
             })
             .map(|member| member.node)
             .collect())

@@ -4,7 +4,7 @@ use model_types::NodeId;
 use serde::{Deserialize, Serialize};
 use trust::OperatorsLink;
 
-use super::state::{Member, Standing};
+use super::state::{Member, MembershipState};
 use crate::machine::changes;
 
 changes! {
@@ -33,7 +33,7 @@ impl MemberChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         match self {
             Self::MoveMember(_) | Self::RotateOperators(_) => true,
             Self::SetStanding(_) => false,
@@ -45,7 +45,7 @@ impl MemberChange {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SetStanding {
     pub node: NodeId,
-    pub standing: Standing,
+    pub standing: MembershipState,
 }
 
 /// Updates a member's addresses and zone.

@@ -9,5 +9,5 @@ mod tolerance;
 pub(crate) mod view;
 
 pub use change::{MemberChange, MoveMember, RotateOperators, SetStanding};
-pub use state::{Member, Standing};
-pub use tolerance::{Survives, Voter, survives};
+pub use state::{Member, MembershipState};
+pub use tolerance::{ToleratedFailures, Voter, tolerated_failures};

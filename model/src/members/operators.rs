@@ -1,15 +1,15 @@
 //! Replaces the set of operators. Signatures are not checked here: each node verifies them before
 //! it trusts the new operators.
 
-use trust::{KitStatement, Operators, OperatorsLink, OperatorsStatement, Statement, decode};
+use trust::{KitStatement, MemberStatement, Operators, OperatorsLink, OperatorsStatement, decode};
 
-use super::state::Standing;
+use super::state::MembershipState;
 use super::view;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop, tables};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, tables};
 use crate::{at, kits};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn rotate_operators(&mut self, link: &OperatorsLink) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn rotate_operators(&mut self, link: &OperatorsLink) -> Result<Receipt, ApplyError> {
         let mut cluster = self.cluster()?;
         let statement: OperatorsStatement = decode(&link.statement)
             .map_err(|error| Reject::Invalid(format!("the operators' statement: {error}")))?;
@@ -19,8 +19,8 @@ impl<R: Records> Applying<'_, R> {
             return Err(Reject::Invalid("the statement is for another lineage".into()).into());
         }
         if statement.number != next || statement.before != cluster.operators {
-            let why = "the operators have changed in the meantime: prepare the change again";
-            return Err(Reject::WrongState(why.into()).into());
+            let message = "the operators have changed in the meantime: prepare the change again";
+            return Err(Reject::WrongState(message.into()).into());
         }
         statement.after.check().map_err(|error| Reject::Invalid(error.to_string()))?;
         if statement.after.keys.len() > Operators::MAX {
@@ -29,19 +29,20 @@ impl<R: Records> Applying<'_, R> {
         // The new operators must endorse every current member. Any other member would become
         // untrusted, which could cost the quorum.
         let vouched = |purpose, bytes: &[u8]| {
-            statement.vouched.contains(&OperatorsStatement::vouch(purpose, bytes))
+            statement.vouched.contains(&OperatorsStatement::endorsement_digest(purpose, bytes))
         };
         for member in view::members(&self.draft)? {
-            let gone = member.standing == Standing::Removed;
-            if !gone && !vouched(Statement::VOUCHED, &member.statement) {
-                let why = format!("node {} is not in the statement: prepare it again", member.node);
-                return Err(Reject::WrongState(why).into());
+            let gone = member.standing == MembershipState::Removed;
+            if !gone && !vouched(MemberStatement::ENDORSEMENT_LABEL, &member.statement) {
+                let message =
+                    format!("node {} is not in the statement: prepare it again", member.node);
+                return Err(Reject::WrongState(message).into());
             }
         }
         for kit in kits::view::kits(&self.draft)? {
-            if !vouched(KitStatement::VOUCHED, &kit.statement) {
-                let why = "a recovery kit is not in the statement: prepare it again";
-                return Err(Reject::WrongState(why.into()).into());
+            if !vouched(KitStatement::ENDORSEMENT_LABEL, &kit.statement) {
+                let message = "a recovery kit is not in the statement: prepare it again";
+                return Err(Reject::WrongState(message.into()).into());
             }
         }
         // Admission grants signed by the previous operators are no longer valid.

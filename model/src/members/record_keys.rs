@@ -2,11 +2,11 @@
 
 use model_types::NodeId;
 
-use crate::machine::tables::{self, key_of};
+use crate::machine::tables::{self, record_key};
 
 pub(crate) fn member(id: NodeId) -> Vec<u8> {
-    key_of(tables::MEMBER, &[&id.0.to_be_bytes()])
+    record_key(tables::MEMBER, &[&id.0.to_be_bytes()])
 }
 pub(crate) fn operators_link(number: u32) -> Vec<u8> {
-    key_of(tables::OPERATORS, &[&number.to_be_bytes()])
+    record_key(tables::OPERATORS, &[&number.to_be_bytes()])
 }

@@ -2,11 +2,11 @@
 
 use model_types::{MemberRole, NodeId, Time};
 use serde::{Deserialize, Serialize};
-use trust::{Pinned, Refused, Signature, Statement};
+use trust::{MemberStatement, Signature, StatementError, TrustRoot};
 
 /// The administrative status of a cluster member.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub enum Standing {
+pub enum MembershipState {
     Admitted,
     /// The member takes part in Raft but does not become leader.
     Cordoned,
@@ -19,7 +19,7 @@ pub enum Standing {
 pub struct Member {
     pub node: NodeId,
     pub name: String,
-    /// The signed bytes of a [`Statement`].
+    /// The signed bytes of a [`MemberStatement`].
     pub statement: Vec<u8>,
     pub signatures: Vec<Signature>,
     pub api_address: String,
@@ -27,18 +27,18 @@ pub struct Member {
     pub zone: Option<String>,
     /// The member's intended role. The Raft membership is adjusted to match.
     pub role: MemberRole,
-    pub standing: Standing,
+    pub standing: MembershipState,
     pub joined_at: Time,
 }
 
 impl Member {
     /// Verifies the operators' signatures on the member's admission statement, and returns the
     /// statement.
-    pub fn verified(&self, pinned: &Pinned) -> Result<Statement, Refused> {
+    pub fn verified(&self, pinned: &TrustRoot) -> Result<MemberStatement, StatementError> {
         let statement = pinned.verify_member(self.node, &self.statement, &self.signatures)?;
         if statement.name == self.name {
             return Ok(statement);
         }
-        Err(Refused::OtherName { expected: self.name.clone(), found: statement.name })
+        Err(StatementError::NameMismatch { expected: self.name.clone(), found: statement.name })
     }
 }

@@ -12,27 +12,27 @@ pub struct Voter {
     /// A node without a zone is its own zone.
     pub zone: Option<String>,
     /// Whether the voter is caught up, has a healthy HSM and holds the active KEK.
-    pub fit: bool,
+    pub is_healthy: bool,
 }
 
 /// How many simultaneous node failures, and how many zone failures, the cluster tolerates in the
 /// worst case.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Survives {
+pub struct ToleratedFailures {
     pub nodes: u32,
     pub zones: u32,
 }
 
 /// Computes the fault tolerance, as the minimum over both halves of a joint configuration. Returns
 /// zeros if there is already no quorum of healthy voters.
-pub fn survives(halves: &[Vec<Voter>]) -> Survives {
+pub fn tolerated_failures(halves: &[Vec<Voter>]) -> ToleratedFailures {
     let of = |count: fn(&[Voter]) -> u32| halves.iter().map(|half| count(half)).min().unwrap_or(0);
-    Survives { nodes: of(nodes), zones: of(zones) }
+    ToleratedFailures { nodes: of(nodes), zones: of(zones) }
 }
 
 /// Returns how many more voters can fail. Unhealthy voters count as already failed.
 fn nodes(voters: &[Voter]) -> u32 {
-    let fit = voters.iter().filter(|voter| voter.fit).count();
+    let fit = voters.iter().filter(|voter| voter.is_healthy).count();
     let quorum = voters.len() / 2 + 1;
     u32::try_from(fit.saturating_sub(quorum)).unwrap_or(u32::MAX)
 }
@@ -42,7 +42,7 @@ fn zones(voters: &[Voter]) -> u32 {
     let mut by_zone = BTreeMap::<String, usize>::new();
     for voter in voters {
         let zone = voter.zone.clone().unwrap_or_else(|| format!("\0{}", voter.node));
-        *by_zone.entry(zone).or_default() += usize::from(voter.fit);
+        *by_zone.entry(zone).or_default() += usize::from(voter.is_healthy);
     }
     let mut sizes: Vec<usize> = by_zone.into_values().collect();
     sizes.sort_unstable_by(|a, b| b.cmp(a));
@@ -69,13 +69,13 @@ mod tests {
             .map(|(word, node)| Voter {
                 node: NodeId(node),
                 zone: word.chars().next().filter(|zone| *zone != '-').map(String::from),
-                fit: !word.ends_with('!'),
+                is_healthy: !word.ends_with('!'),
             })
             .collect()
     }
 
     #[test]
-    fn losses_that_leave_a_fit_quorum() {
+    fn tolerated_failures_leave_a_healthy_quorum() {
         for (voters, nodes, zones) in [
             ("-", 0, 0),
             ("- - -", 1, 1),
@@ -87,9 +87,17 @@ mod tests {
             ("- - - - -", 2, 2),
             ("a a b b! c", 1, 0),
         ] {
-            assert_eq!(survives(&[half(voters)]), Survives { nodes, zones }, "{voters}");
+            assert_eq!(
+                tolerated_failures(&[half(voters)]),
+                ToleratedFailures { nodes, zones },
+                "{voters}"
+            );
         }
         let joint = [half("- - - - -"), half("- - -")];
-        assert_eq!(survives(&joint), Survives { nodes: 1, zones: 1 }, "the weaker half counts");
+        assert_eq!(
+            tolerated_failures(&joint),
+            ToleratedFailures { nodes: 1, zones: 1 },
+            "the weaker half counts"
+        );
     }
 }

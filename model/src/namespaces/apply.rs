@@ -3,13 +3,18 @@
 use model_types::{Namespace, Scope};
 
 use super::change::{CreateNamespace, DeleteNamespace, NamespaceChange};
-use super::state::{Countable, Counts, KeyCount, NamespaceRecord, NamespaceState};
+use super::state::{
+    KeyCountCursor, NamespaceRecord, NamespaceState, QuotaResource, ResourceCounts,
+};
 use super::{record_keys as at, view};
 use crate::access;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_namespaces(&mut self, change: &NamespaceChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_namespaces(
+        &mut self,
+        change: &NamespaceChange,
+    ) -> Result<Receipt, ApplyError> {
         self.access()?;
         let record = match change {
             NamespaceChange::CreateNamespace(it) => self.new_namespace(it)?,
@@ -28,31 +33,31 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Namespace(Box::new(self.put_namespace(record))))
     }
 
-    pub(crate) fn begin_default_namespace(&mut self) -> Result<(), Stop> {
+    pub(crate) fn begin_default_namespace(&mut self) -> Result<(), ApplyError> {
         let (name, labels, quotas) = Default::default();
         let record = self.new_namespace(&CreateNamespace { name, labels, quotas })?;
         self.put_namespace(record);
-        self.draft.put(at::key_count(), &KeyCount(None));
+        self.draft.put(at::key_count(), &KeyCountCursor(None));
         self.count_keys()
     }
 
-    fn new_namespace(&mut self, new: &CreateNamespace) -> Result<NamespaceRecord, Stop> {
+    fn new_namespace(&mut self, new: &CreateNamespace) -> Result<NamespaceRecord, ApplyError> {
         let CreateNamespace { name, labels, quotas } = new.clone();
         if self.draft.get(&at::namespace(&name))?.is_some() {
             return Err(Reject::AlreadyExists(format!("the namespace {name}")).into());
         }
-        self.count(&Scope::Cluster, Countable::Namespaces, 1)?;
+        self.count(&Scope::Cluster, QuotaResource::Namespaces, 1)?;
         let (state, created_at, revision) = (NamespaceState::Active, self.now, self.revision);
         Ok(NamespaceRecord { rules: revision, name, state, labels, quotas, created_at, revision })
     }
 
-    fn delete_namespace(&mut self, it: &DeleteNamespace) -> Result<Receipt, Stop> {
+    fn delete_namespace(&mut self, it: &DeleteNamespace) -> Result<Receipt, ApplyError> {
         let record = self.namespace(&it.name, it.expected)?;
         if it.name == Namespace::DEFAULT {
             return Err(Reject::WrongState("the namespace default cannot be deleted".into()).into());
         }
         let scope = Scope::Namespace(it.name.clone());
-        let Counts { keys, tokens, machines, .. } = view::counts(&self.draft, &scope)?;
+        let ResourceCounts { keys, tokens, machines, .. } = view::counts(&self.draft, &scope)?;
         if [keys, tokens, machines] != [0; 3] {
             return Err(Reject::WrongState(format!(
                 "the namespace is not empty (keys: {keys}, tokens: {tokens}, machines: {machines}): \
@@ -65,7 +70,7 @@ impl<R: Records> Applying<'_, R> {
         }
         self.drop_policies(&it.name)?;
         self.draft.remove(at::counts(&scope));
-        self.count(&Scope::Cluster, Countable::Namespaces, -1)?;
+        self.count(&Scope::Cluster, QuotaResource::Namespaces, -1)?;
         self.put_namespace(NamespaceRecord { state: NamespaceState::Deleted, ..record });
         Ok(Receipt::Done)
     }

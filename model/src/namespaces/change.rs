@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::state::{NamespaceRecord, Quotas};
 use crate::access::ACCESS_FORMAT;
 use crate::machine::changes;
-use crate::machine::details::{Details, listed, text};
+use crate::machine::details::{Details, non_empty_list, text};
 
 changes! {
     /// A change to a namespace.
@@ -34,7 +34,7 @@ impl NamespaceChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::CreateNamespace(_) | Self::UpdateNamespace(_))
     }
 
@@ -59,7 +59,7 @@ impl NamespaceChange {
         };
         let labels =
             labels.iter().map(|(name, value)| format!("{}={}", name.as_str(), value.as_str()));
-        details.push(("labels", listed(labels)));
+        details.push(("labels", non_empty_list(labels)));
         let quotas = [
             ("quotas.keys", quotas.keys),
             ("quotas.versions_per_key", quotas.versions_per_key),

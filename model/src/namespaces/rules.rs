@@ -5,15 +5,15 @@ use model_types::{Namespace, Revision, Scope};
 use super::state::NamespaceRecord;
 use super::{record_keys as at, view};
 use crate::access;
-use crate::machine::{Applying, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Bumps the revision of a scope's access rules, which invalidates all pending access decisions
     /// in that scope.
-    pub(crate) fn touch_scope(&mut self, scope: &Scope) -> Result<(), Stop> {
+    pub(crate) fn bump_scope_revision(&mut self, scope: &Scope) -> Result<(), ApplyError> {
         match scope {
             Scope::Cluster => {
-                let access = access::Access { revision: self.revision, ..self.access()? };
+                let access = access::AccessState { revision: self.revision, ..self.access()? };
                 self.draft.put(crate::at::access(), &access);
             }
             Scope::Namespace(name) | Scope::Key(name, _) => {
@@ -29,10 +29,10 @@ impl<R: Records> Applying<'_, R> {
         &self,
         name: &Namespace,
         expected: Option<Revision>,
-    ) -> Result<NamespaceRecord, Stop> {
+    ) -> Result<NamespaceRecord, ApplyError> {
         let record = view::namespace(&self.draft, name)?
             .ok_or_else(|| Reject::NotFound(format!("the namespace {name}")))?;
-        Reject::unless_expected(expected, Some(record.revision))?;
+        Reject::check_revision(expected, Some(record.revision))?;
         Ok(record)
     }
 }

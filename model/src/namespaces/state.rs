@@ -42,7 +42,7 @@ pub struct Quotas {
 
 /// The resource counts of a namespace or of the cluster. Access decisions do not depend on them.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Counts {
+pub struct ResourceCounts {
     pub keys: u32,
     pub tokens: u32,
     pub machines: u32,
@@ -55,7 +55,7 @@ pub struct Counts {
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Countable {
+pub(crate) enum QuotaResource {
     Keys,
     Tokens,
     Machines,
@@ -68,4 +68,4 @@ pub(crate) enum Countable {
 
 /// The cursor of the initial key count in the `default` namespace: the last key counted so far.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub(crate) struct KeyCount(pub(crate) Option<KeyName>);
+pub(crate) struct KeyCountCursor(pub(crate) Option<KeyName>);

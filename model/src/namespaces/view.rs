@@ -3,15 +3,15 @@
 use model_types::{Namespace, Scope};
 
 use super::record_keys as at;
-use super::state::{Counts, NamespaceRecord, NamespaceState};
+use super::state::{NamespaceRecord, NamespaceState, ResourceCounts};
 use crate::machine::records::{range, read};
-use crate::machine::{Broken, Records, tables};
+use crate::machine::{Records, StateReadError, tables};
 
 /// Returns a namespace, or `None` if it does not exist or was deleted.
 pub fn namespace(
     records: &impl Records,
     name: &Namespace,
-) -> Result<Option<NamespaceRecord>, Broken> {
+) -> Result<Option<NamespaceRecord>, StateReadError> {
     let found = read::<NamespaceRecord>(records, &at::namespace(name))?;
     Ok(found.filter(|it| it.state != NamespaceState::Deleted))
 }
@@ -21,15 +21,15 @@ pub fn namespaces(
     records: &impl Records,
     after: Option<&str>,
     limit: usize,
-) -> Result<Vec<NamespaceRecord>, Broken> {
+) -> Result<Vec<NamespaceRecord>, StateReadError> {
     range(records, &[tables::NAMESPACE], after.map(str::as_bytes), limit)
 }
 
-pub fn counts(records: &impl Records, scope: &Scope) -> Result<Counts, Broken> {
+pub fn counts(records: &impl Records, scope: &Scope) -> Result<ResourceCounts, StateReadError> {
     Ok(read(records, &at::counts(scope))?.unwrap_or_default())
 }
 
 /// Whether the `default` namespace still has pre-existing keys for [`crate::CountKeys`] to count.
-pub fn has_uncounted_keys(records: &impl Records) -> Result<bool, Broken> {
+pub fn has_uncounted_keys(records: &impl Records) -> Result<bool, StateReadError> {
     Ok(records.get(&at::key_count())?.is_some())
 }

@@ -3,82 +3,93 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use merkle_log::{KeyUseOf, Leaf, LeafOf, Outcome, Stamp};
+use merkle_log::{KeyUseOf, Leaf, LeafHeader, LeafOf, Outcome};
 use model_types::{KeyId, Span, Version};
 
-use super::change::{Intent, Use, UseChange, Uses, Verdict, Verdicts};
-use super::count::Counts;
-use super::read_set::Basis;
-use super::read_set_entry::Anchor;
-use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop};
+use super::change::{
+    AuditedOperation, CommitVerdict, CommitVerdicts, IntendedOutcome, UseChange, Uses,
+};
+use super::count::BatchUsage;
+use super::read_set::ReadSet;
+use super::read_set_entry::ReadSetEntry;
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, StateReadError};
 
 /// The maximum age of an access decision at commit. This bounds the error of time-based access
 /// rules.
-const AGE_MAX: Span = Span(5_000);
+const DECISION_AGE_MAX: Span = Span(5_000);
 
 /// The estimated size of an operation's audit leaf, used for preallocation.
 const LEAF_BYTES: usize = 192;
 
 /// A read set after validation against the current state.
-struct Judged<'a> {
-    basis: &'a Basis,
+struct ReadSetCheck<'a> {
+    read_set: &'a ReadSet,
     /// The kind of record that has changed since it was read, or `None` if the read set is still
     /// valid.
-    moved: Option<&'static str>,
+    conflict: Option<&'static str>,
     keys: BTreeMap<KeyId, (&'a str, u64)>,
     versions: BTreeMap<(KeyId, Version), u64>,
 }
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     pub(crate) fn change_uses(
         &mut self,
         UseChange::Uses(batch): &UseChange,
-    ) -> Result<Receipt, Stop> {
-        self.account_for_answers(batch)?;
-        let mut held = BTreeSet::new();
-        let judged: Vec<_> = batch
+    ) -> Result<Receipt, ApplyError> {
+        self.record_undelivered_results(batch)?;
+        let mut validated = BTreeSet::new();
+        let checked: Vec<_> = batch
             .bases
             .iter()
-            .map(|basis| self.judge(basis, &mut held))
+            .map(|read_set| self.check_read_set(read_set, &mut validated))
             .collect::<Result<_, _>>()?;
         let first = self.audit_head()?.tree.size();
-        let (mut counts, mut each) = (Counts::default(), Vec::with_capacity(batch.uses.len()));
+        let (mut counts, mut each) = (BatchUsage::default(), Vec::with_capacity(batch.uses.len()));
         self.leaves.reserve(batch.uses.len() * LEAF_BYTES);
-        for one in &batch.uses {
-            let judged = judged
-                .get(one.basis)
+        for operation in &batch.uses {
+            let checked = checked
+                .get(operation.basis)
                 .ok_or_else(|| Reject::Invalid("an operation has no read set".into()))?;
-            let too_old = |at: model_types::Time| (at.plus(AGE_MAX) < self.now).then_some("age");
-            let moved = one.decided_at.and_then(|at| judged.moved.or(too_old(at)));
-            let (verdict, outcome, reason) = match (moved, &one.intent) {
-                (Some(what), _) => (Verdict::Superseded, Outcome::Superseded, what),
-                (None, Intent::Release) => {
-                    match counts.count(&self.draft, &one.versions, self.now)? {
-                        Verdict::Stands => (Verdict::Stands, Outcome::Released, ""),
-                        refused @ (Verdict::LimitReached
-                        | Verdict::BoundReached
-                        | Verdict::Superseded) => (refused, Outcome::Failed, "limit_reached"),
+            let too_old =
+                |at: model_types::Time| (at.plus(DECISION_AGE_MAX) < self.now).then_some("age");
+            let conflict = operation.decided_at.and_then(|at| checked.conflict.or(too_old(at)));
+            let (verdict, outcome, reason) = match (conflict, &operation.intent) {
+                (Some(what), _) => (CommitVerdict::Superseded, Outcome::Superseded, what),
+                (None, IntendedOutcome::Release) => {
+                    match counts.count(&self.draft, &operation.versions, self.now)? {
+                        CommitVerdict::Stands => (CommitVerdict::Stands, Outcome::Released, ""),
+                        refused @ (CommitVerdict::LimitReached
+                        | CommitVerdict::BoundReached
+                        | CommitVerdict::Superseded) => (refused, Outcome::Failed, "limit_reached"),
                     }
                 }
-                (None, Intent::Fail(code)) => (Verdict::Stands, Outcome::Failed, code.as_str()),
-                (None, Intent::Deny(code)) => (Verdict::Stands, Outcome::Denied, code.as_str()),
-                (None, Intent::Reject(code)) => (Verdict::Stands, Outcome::Rejected, code.as_str()),
-                (None, Intent::Confirm) => (Verdict::Stands, Outcome::Done, ""),
-                (None, Intent::Note(code)) => (Verdict::Stands, Outcome::Noted, code.as_str()),
+                (None, IntendedOutcome::Fail(code)) => {
+                    (CommitVerdict::Stands, Outcome::Failed, code.as_str())
+                }
+                (None, IntendedOutcome::Deny(code)) => {
+                    (CommitVerdict::Stands, Outcome::Denied, code.as_str())
+                }
+                (None, IntendedOutcome::Reject(code)) => {
+                    (CommitVerdict::Stands, Outcome::Rejected, code.as_str())
+                }
+                (None, IntendedOutcome::Confirm) => (CommitVerdict::Stands, Outcome::Done, ""),
+                (None, IntendedOutcome::Note(code)) => {
+                    (CommitVerdict::Stands, Outcome::Noted, code.as_str())
+                }
             };
-            self.append(self.leaf_of(one, judged, outcome, reason)?);
+            self.append(self.build_operation_leaf(operation, checked, outcome, reason)?);
             each.push(verdict);
         }
         self.put_counts(counts)?;
-        for by in batch.bases.iter().map(|basis| &basis.by).collect::<BTreeSet<_>>() {
-            self.note_shown(by)?;
+        for by in batch.bases.iter().map(|read_set| &read_set.by).collect::<BTreeSet<_>>() {
+            self.record_token_use(by)?;
         }
-        Ok(Receipt::Verdicts(Verdicts { first, each }))
+        Ok(Receipt::Verdicts(CommitVerdicts { first, each }))
     }
 
     /// Writes audit leaves that identify results which did not, or may not, have reached their
     /// callers.
-    fn account_for_answers(&mut self, batch: &Uses) -> Result<(), Stop> {
+    fn record_undelivered_results(&mut self, batch: &Uses) -> Result<(), ApplyError> {
         let head = self.head.as_mut().ok_or_else(Reject::no_audit_log)?;
         let (unsure, size) = (head.answered, head.tree.size());
         let before = std::mem::replace(&mut head.term, self.term);
@@ -94,68 +105,84 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn judge<'b>(
+    fn check_read_set<'b>(
         &self,
-        basis: &'b Basis,
-        held: &mut BTreeSet<&'b Anchor>,
-    ) -> Result<Judged<'b>, Broken> {
-        let moved = basis.moved(&self.draft, self.now, held)?;
-        let mut judged = Judged { basis, moved, keys: BTreeMap::new(), versions: BTreeMap::new() };
-        for anchor in &basis.anchors {
-            match anchor {
+        read_set: &'b ReadSet,
+        validated: &mut BTreeSet<&'b ReadSetEntry>,
+    ) -> Result<ReadSetCheck<'b>, StateReadError> {
+        let conflict = read_set.find_conflict(&self.draft, self.now, validated)?;
+        let mut checked =
+            ReadSetCheck { read_set, conflict, keys: BTreeMap::new(), versions: BTreeMap::new() };
+        for entry in &read_set.anchors {
+            match entry {
                 // A ciphertext may refer to a key in another namespace, which this namespace's
                 // auditors must not see.
-                Anchor::Key { namespace, .. } if basis.namespace.as_ref() != Some(namespace) => {}
-                Anchor::Key { id, name, revision, .. } => {
-                    judged.keys.extend([(*id, (name.as_str(), revision.0))]);
+                ReadSetEntry::Key { namespace, .. }
+                    if read_set.namespace.as_ref() != Some(namespace) => {}
+                ReadSetEntry::Key { id, name, revision, .. } => {
+                    checked.keys.extend([(*id, (name.as_str(), revision.0))]);
                 }
-                Anchor::Version { key, version, revision } => {
-                    judged.versions.extend([((*key, *version), revision.0)]);
+                ReadSetEntry::Version { key, version, revision } => {
+                    checked.versions.extend([((*key, *version), revision.0)]);
                 }
-                Anchor::Token(_)
-                | Anchor::Absent(_)
-                | Anchor::Revised { .. }
-                | Anchor::KeyRules { .. } => {}
+                ReadSetEntry::Token(_)
+                | ReadSetEntry::Absent(_)
+                | ReadSetEntry::Revised { .. }
+                | ReadSetEntry::KeyRules { .. } => {}
             }
         }
-        Ok(judged)
+        Ok(checked)
     }
 
-    fn leaf_of<'t>(
+    fn build_operation_leaf<'t>(
         &self,
-        one: &'t Use,
-        judged: &Judged<'t>,
+        operation: &'t AuditedOperation,
+        checked: &ReadSetCheck<'t>,
         outcome: Outcome,
         reason: &'t str,
-    ) -> Result<LeafOf<&'t str>, Broken> {
-        let basis = judged.basis;
+    ) -> Result<LeafOf<&'t str>, StateReadError> {
+        let read_set = checked.read_set;
         let mut leaf = LeafOf {
-            stamp: Stamp { operation: one.operation.0, outcome, ..Stamp::default() },
+            stamp: LeafHeader {
+                operation: operation.operation.0,
+                outcome,
+                ..LeafHeader::default()
+            },
             reason,
-            who: basis.by.who(),
-            roles: basis.roles.bits(),
-            namespace: basis.namespace.as_deref().unwrap_or_default(),
-            policies: basis.policies.iter().map(String::as_str).collect(),
-            keys: judged.keys_of(one, outcome),
-            rests_on: basis.anchors.iter().filter_map(Anchor::listed).collect(),
-            aad: one.aad,
-            age: one.decided_at.map_or(0, |at| self.now.0.saturating_sub(at.0)),
-            again: one.again,
+            who: read_set.by.audit_actor(),
+            roles: read_set.roles.bits(),
+            namespace: read_set.namespace.as_deref().unwrap_or_default(),
+            policies: read_set.policies.iter().map(String::as_str).collect(),
+            keys: checked.audited_keys(operation, outcome),
+            rests_on: read_set
+                .anchors
+                .iter()
+                .filter_map(ReadSetEntry::to_leaf_dependency)
+                .collect(),
+            aad: operation.aad,
+            age: operation.decided_at.map_or(0, |at| self.now.0.saturating_sub(at.0)),
+            again: operation.again,
             ..LeafOf::default()
         };
-        if let (Some(namespace), Some(name), []) = (&basis.namespace, &basis.key, &leaf.keys[..]) {
-            leaf.keys.push(self.key_named(namespace, name, Some(Version(0)))?);
+        if let (Some(namespace), Some(name), []) =
+            (&read_set.namespace, &read_set.key, &leaf.keys[..])
+        {
+            leaf.keys.push(self.audit_key_reference(namespace, name, Some(Version(0)))?);
         }
-        one.attribution.fill(&mut leaf);
+        operation.attribution.fill(&mut leaf);
         Ok(leaf)
     }
 }
 
-impl<'a> Judged<'a> {
+impl<'a> ReadSetCheck<'a> {
     /// Returns the key versions to list in an operation's audit leaf: those that were used or, for
     /// an unsuccessful operation that used none, those that were read. A successful operation's
     /// leaf never lists a key that rejected its items.
-    fn keys_of(&self, one: &Use, outcome: Outcome) -> Vec<KeyUseOf<&'a str>> {
+    fn audited_keys(
+        &self,
+        operation: &AuditedOperation,
+        outcome: Outcome,
+    ) -> Vec<KeyUseOf<&'a str>> {
         let named = |key: KeyId, version: Version, items, failed| {
             let (name, revision) = self.keys.get(&key).copied().unwrap_or_default();
             let version_revision = self.versions.get(&(key, version)).copied().unwrap_or(0);
@@ -169,8 +196,8 @@ impl<'a> Judged<'a> {
                 version_revision,
             }
         };
-        if outcome == Outcome::Released || !one.versions.is_empty() {
-            return one
+        if outcome == Outcome::Released || !operation.versions.is_empty() {
+            return operation
                 .versions
                 .iter()
                 .map(|it| named(it.key, it.version, it.items, it.failed))

@@ -4,14 +4,14 @@ use merkle_log::Tag;
 use model_types::{KeyId, NodeId, OperationId, Time, Version};
 use serde::{Deserialize, Serialize};
 
-use super::read_set::Basis;
+use super::read_set::ReadSet;
 use crate::audit::AUDIT_FORMAT;
 use crate::machine::{Attribution, changes};
 
 changes! {
     /// A command that is committed to write audit records for a batch of operations.
     UseChange {
-        Uses -> Verdicts,
+        Uses -> CommitVerdicts,
     }
 }
 
@@ -28,7 +28,7 @@ impl UseChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         false
     }
 }
@@ -43,13 +43,13 @@ pub struct Uses {
     /// The audit leaf indexes of successful operations whose callers disconnected before receiving
     /// the result.
     pub lost: Vec<u64>,
-    pub bases: Vec<Basis>,
-    pub uses: Vec<Use>,
+    pub bases: Vec<ReadSet>,
+    pub uses: Vec<AuditedOperation>,
 }
 
 /// One request in a batch of audited operations.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub struct Use {
+pub struct AuditedOperation {
     pub operation: OperationId,
     pub attribution: Attribution,
     /// The index of this operation's read set in [`Uses::bases`].
@@ -57,7 +57,7 @@ pub struct Use {
     /// When access was decided. `None` if it was decided after a linearizable read barrier, so that
     /// the read set needs no validation.
     pub decided_at: Option<Time>,
-    pub intent: Intent,
+    pub intent: IntendedOutcome,
     pub versions: Vec<VersionUse>,
     pub aad: Option<Tag>,
     /// For a retry, the audit leaf index of the earlier successful attempt.
@@ -67,7 +67,7 @@ pub struct Use {
 /// The outcome that the caller receives if the read set is still valid at commit. The strings are
 /// reason codes.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub enum Intent {
+pub enum IntendedOutcome {
     Release,
     Fail(String),
     Deny(String),
@@ -97,14 +97,14 @@ pub struct VersionUse {
 /// The commit results of a batch of operations. Their audit leaves are consecutive, starting at
 /// index `first`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub struct Verdicts {
+pub struct CommitVerdicts {
     pub first: u64,
-    pub each: Vec<Verdict>,
+    pub each: Vec<CommitVerdict>,
 }
 
 /// The commit result of one audited operation.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub enum Verdict {
+pub enum CommitVerdict {
     /// The access decision is still valid, so the response may be sent to the caller.
     Stands,
     /// The read set is out of date, so the request must be authorized again.

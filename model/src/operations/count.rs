@@ -5,15 +5,15 @@ use std::collections::btree_map::Entry;
 
 use model_types::{KeyId, Time, Version};
 
-use super::change::{Verdict, VersionUse};
+use super::change::{CommitVerdict, VersionUse};
 use super::view::{self, Count, Usage};
-use crate::at::WHOLE;
+use crate::at::WHOLE_KEY;
 use crate::keys::{self, Key};
-use crate::machine::{Applying, Broken, Records, Stop};
+use crate::machine::{ApplyContext, ApplyError, Records, StateReadError};
 
 /// Caches usage counters, so that each record is read and written only once per batch.
 #[derive(Default)]
-pub(super) struct Counts {
+pub(super) struct BatchUsage {
     usage: BTreeMap<(KeyId, Version), Usage>,
     /// The keys that encrypted or signed data in this batch, whose limits must be checked.
     keys: BTreeMap<KeyId, Option<Key>>,
@@ -21,7 +21,7 @@ pub(super) struct Counts {
     undo: Vec<((KeyId, Version), Usage)>,
 }
 
-impl Counts {
+impl BatchUsage {
     /// Adds a request's usage to the counters. If it exceeds a limit, none of its items are
     /// counted.
     pub(super) fn count(
@@ -29,26 +29,27 @@ impl Counts {
         records: &impl Records,
         versions: &[VersionUse],
         now: Time,
-    ) -> Result<Verdict, Broken> {
+    ) -> Result<CommitVerdict, StateReadError> {
         self.undo.clear();
         for used in versions.iter().filter(|used| used.items > used.failed) {
-            let of_version = self.add(records, used.version, used, now)?;
-            let of_key = self.add(records, WHOLE, used, now)?;
+            let version_total = self.add(records, used.version, used, now)?;
+            let key_total = self.add(records, WHOLE_KEY, used, now)?;
             if used.protected == 0 {
                 continue;
             }
             let key = match self.keys.entry(used.key) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(place) => place.insert(keys::view::key_by_id(records, used.key)?),
+                Entry::Vacant(vacant) => vacant.insert(keys::view::key_by_id(records, used.key)?),
             };
-            let verdict =
-                key.as_ref().map_or(Verdict::Stands, |key| judge(key, of_key, of_version));
-            if verdict != Verdict::Stands {
+            let verdict = key
+                .as_ref()
+                .map_or(CommitVerdict::Stands, |key| check_limits(key, key_total, version_total));
+            if verdict != CommitVerdict::Stands {
                 self.usage.extend(self.undo.drain(..).rev());
                 return Ok(verdict);
             }
         }
-        Ok(Verdict::Stands)
+        Ok(CommitVerdict::Stands)
     }
 
     /// Adds `used` to one counter and returns the new total that usage limits apply to.
@@ -58,10 +59,10 @@ impl Counts {
         version: Version,
         used: &VersionUse,
         now: Time,
-    ) -> Result<Count, Broken> {
+    ) -> Result<Count, StateReadError> {
         let usage = match self.usage.entry((used.key, version)) {
             Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(place) => place.insert(view::usage(records, used.key, version)?),
+            Entry::Vacant(vacant) => vacant.insert(view::usage(records, used.key, version)?),
         };
         self.undo.push(((used.key, version), *usage));
         let plus = |count: Count, uses: u16, bytes: u32| Count {
@@ -77,23 +78,23 @@ impl Counts {
     }
 }
 
-fn judge(key: &Key, of_key: Count, of_version: Count) -> Verdict {
-    let passes = |limit: Option<u64>, count| limit.is_some_and(|limit| count > limit);
+fn check_limits(key: &Key, key_total: Count, version_total: Count) -> CommitVerdict {
+    let exceeds = |limit: Option<u64>, count| limit.is_some_and(|limit| count > limit);
     let limits = key.life.limits;
-    if passes(limits.uses, of_key.uses) || passes(limits.bytes, of_key.bytes) {
-        Verdict::LimitReached
-    } else if passes(key.algorithm.messages_max(), of_version.uses) {
-        Verdict::BoundReached
+    if exceeds(limits.uses, key_total.uses) || exceeds(limits.bytes, key_total.bytes) {
+        CommitVerdict::LimitReached
+    } else if exceeds(key.algorithm.messages_max(), version_total.uses) {
+        CommitVerdict::BoundReached
     } else {
-        Verdict::Stands
+        CommitVerdict::Stands
     }
 }
 
-impl<R: Records> Applying<'_, R> {
-    pub(super) fn put_counts(&mut self, counts: Counts) -> Result<(), Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(super) fn put_counts(&mut self, counts: BatchUsage) -> Result<(), ApplyError> {
         for ((key, version), usage) in counts.usage {
-            self.draft.put(view::place(key, version), &usage);
+            self.draft.put(view::usage_record_key(key, version), &usage);
         }
-        counts.keys.into_values().flatten().try_for_each(|key| self.notice_wear(key))
+        counts.keys.into_values().flatten().try_for_each(|key| self.flag_rotation_if_needed(key))
     }
 }

@@ -12,7 +12,9 @@ mod read_set;
 mod read_set_entry;
 pub(crate) mod view;
 
-pub use change::{Intent, Use, UseChange, Uses, Verdict, Verdicts, VersionUse};
-pub use read_set::Basis;
-pub use read_set_entry::{Anchor, Anchored};
+pub use change::{
+    AuditedOperation, CommitVerdict, CommitVerdicts, IntendedOutcome, UseChange, Uses, VersionUse,
+};
+pub use read_set::ReadSet;
+pub use read_set_entry::{ReadSetEntry, ReadValidation};
 pub use view::{Count, Usage};

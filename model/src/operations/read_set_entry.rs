@@ -8,12 +8,12 @@ use trust::decode_first;
 
 use crate::keys::{self, Key, KeyVersion};
 use crate::machine::records::parse;
-use crate::machine::{Broken, Records, tables};
+use crate::machine::{Records, StateReadError, tables};
 
 /// One record as an access decision read it. A revision is the Raft index of the last change, so
 /// revisions never repeat.
 #[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
-pub enum Anchor {
+pub enum ReadSetEntry {
     /// The token must still exist. No revision is needed, because tokens are immutable and their
     /// ids are never reused.
     Token(TokenId),
@@ -49,90 +49,97 @@ pub enum Anchor {
 
 /// How a record that an access decision has read is validated at commit.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Anchored {
-    By(Anchor),
+pub enum ReadValidation {
+    Entry(ReadSetEntry),
     /// The read needs no read-set entry: another entry covers the record, or it is a time that
     /// `apply` checks separately.
     Implied,
     /// The read cannot be validated at commit, so a cryptographic operation must not depend on it.
-    No,
+    Untracked,
 }
 
-impl Anchored {
-    pub fn of(record: &[u8], value: Option<&[u8]>) -> Result<Self, Broken> {
-        Ok(Self::By(match (record, value) {
+impl ReadValidation {
+    pub fn for_record(record: &[u8], value: Option<&[u8]>) -> Result<Self, StateReadError> {
+        Ok(Self::Entry(match (record, value) {
             ([tables::CLOCK | tables::TOKEN_DETAILS | tables::ISSUER_FETCH, ..], _)
             | ([tables::KEY_NAME | tables::TOKEN_DIGEST, ..], Some(_)) => {
                 return Ok(Self::Implied);
             }
             ([tables::KEY | tables::KEY_NAME | tables::VERSION, ..], None) => {
-                Anchor::Absent(record.to_vec())
+                ReadSetEntry::Absent(record.to_vec())
             }
             ([tables::TOKEN, id @ ..], Some(_)) => {
-                Anchor::Token(TokenId(id.try_into().map_err(|_| tables::malformed(record))?))
+                ReadSetEntry::Token(TokenId(id.try_into().map_err(|_| tables::malformed(record))?))
             }
-            ([tables::KEY, ..], Some(value)) => Anchor::of_key(&parse(record, value)?),
-            ([tables::VERSION, ..], Some(value)) => {
-                Anchor::of_version(tables::version_of(record, 1)?.0, &parse(record, value)?)
-            }
-            (_, None) if revised(record).is_some() => Anchor::Absent(record.to_vec()),
-            (_, Some(value)) if revised(record).is_some() => {
-                Anchor::Revised { record: record.to_vec(), revision: revision_of(record, value)? }
-            }
-            _ => return Ok(Self::No),
+            ([tables::KEY, ..], Some(value)) => ReadSetEntry::for_key(&parse(record, value)?),
+            ([tables::VERSION, ..], Some(value)) => ReadSetEntry::for_version(
+                tables::parse_version_at(record, 1)?.0,
+                &parse(record, value)?,
+            ),
+            (_, None) if revisioned_kind(record).is_some() => ReadSetEntry::Absent(record.to_vec()),
+            (_, Some(value)) if revisioned_kind(record).is_some() => ReadSetEntry::Revised {
+                record: record.to_vec(),
+                revision: revision_of(record, value)?,
+            },
+            _ => return Ok(Self::Untracked),
         }))
     }
 }
 
 /// Returns the audit log's name for the record's type, if records of that type start with their
 /// revision.
-fn revised(record: &[u8]) -> Option<&'static str> {
+fn revisioned_kind(record: &[u8]) -> Option<&'static str> {
     match *record.first()? {
         tables::ACCESS => Some("cluster"),
         tables::NAMESPACE => Some("namespace"),
         tables::ACCOUNT => Some("principal"),
         tables::ISSUER => Some("issuer"),
         tables::MACHINE => Some("machine"),
-        tables::REFUSED => Some("credential"),
+        tables::DENIED_CREDENTIAL => Some("credential"),
         _ => None,
     }
 }
 
-fn revision_of(record: &[u8], value: &[u8]) -> Result<Revision, Broken> {
+fn revision_of(record: &[u8], value: &[u8]) -> Result<Revision, StateReadError> {
     decode_first(value).map(|(revision, _)| revision).map_err(|_| tables::malformed(record))
 }
 
-impl Anchored {
+impl ReadValidation {
     /// Returns the read-set entry for a record that was read while authorizing a change. Only
     /// access control state is tracked, because `apply` checks a change's other preconditions.
-    pub fn of_change(record: &[u8], value: Option<&[u8]>) -> Result<Option<Anchor>, Broken> {
+    pub fn entry_for_change(
+        record: &[u8],
+        value: Option<&[u8]>,
+    ) -> Result<Option<ReadSetEntry>, StateReadError> {
         Ok(match (record, value) {
-            ([tables::KEY, ..], Some(value)) => Some(Anchor::of_rules(&parse(record, value)?)),
+            ([tables::KEY, ..], Some(value)) => {
+                Some(ReadSetEntry::for_key_rules(&parse(record, value)?))
+            }
             ([tables::VERSION | tables::KEY_NAME, ..], _) => None,
-            _ => match Self::of(record, value)? {
-                Self::By(anchor) => Some(anchor),
-                Self::Implied | Self::No => None,
+            _ => match Self::for_record(record, value)? {
+                Self::Entry(entry) => Some(entry),
+                Self::Implied | Self::Untracked => None,
             },
         })
     }
 }
 
-impl Anchor {
-    pub fn of_key(Key { id, namespace, name, revision, .. }: &Key) -> Self {
+impl ReadSetEntry {
+    pub fn for_key(Key { id, namespace, name, revision, .. }: &Key) -> Self {
         let (namespace, name) = (namespace.clone(), name.as_str().to_owned());
         Self::Key { id: *id, namespace, name, revision: *revision }
     }
 
-    pub fn of_version(key: KeyId, KeyVersion { version, revision, .. }: &KeyVersion) -> Self {
+    pub fn for_version(key: KeyId, KeyVersion { version, revision, .. }: &KeyVersion) -> Self {
         Self::Version { key, version: *version, revision: *revision }
     }
 
-    fn of_rules(Key { namespace, name, life, .. }: &Key) -> Self {
+    fn for_key_rules(Key { namespace, name, life, .. }: &Key) -> Self {
         let (namespace, name) = (namespace.clone(), name.to_string());
         Self::KeyRules { namespace, name, revision: Some(life.rules.revision) }
     }
 
-    pub(super) fn holds(&self, records: &impl Records) -> Result<bool, Broken> {
+    pub(super) fn is_current(&self, records: &impl Records) -> Result<bool, StateReadError> {
         Ok(match self {
             Self::Token(id) => records.get(&crate::at::token(*id))?.is_some(),
             Self::Key { id, namespace, name, revision } => {
@@ -141,7 +148,7 @@ impl Anchor {
             }
             Self::Version { key, version, revision } => {
                 keys::view::version(records, *key, *version)?
-                    .is_some_and(|held| held.revision == *revision)
+                    .is_some_and(|stored| stored.revision == *revision)
             }
             Self::Absent(record) => records.get(record)?.is_none(),
             Self::Revised { record, revision } => {
@@ -150,19 +157,19 @@ impl Anchor {
             }
             Self::KeyRules { namespace, name, revision } => {
                 keys::view::key(records, namespace, name)?.is_some_and(|Key { life, .. }| {
-                    revision.map_or(life.rules.are_none(), |it| it == life.rules.revision)
+                    revision.map_or(life.rules.is_empty(), |it| it == life.rules.revision)
                 })
             }
         })
     }
 
-    pub(super) fn what(&self) -> &'static str {
+    pub(super) fn kind(&self) -> &'static str {
         match self {
             Self::Token(_) => "token",
             Self::Key { .. } | Self::KeyRules { .. } => "key",
             Self::Version { .. } => "version",
             Self::Absent(record) | Self::Revised { record, .. } => {
-                revised(record).unwrap_or("absent")
+                revisioned_kind(record).unwrap_or("absent")
             }
         }
     }
@@ -170,13 +177,13 @@ impl Anchor {
     /// Returns this entry as listed in an audit leaf. Only absent records are listed: tokens and
     /// keys have their own leaf fields, and the leaf's position implies the access rules in force.
     /// An absent key id is left blank because it is part of the caller's ciphertext.
-    pub(super) fn listed(&self) -> Option<merkle_log::Anchor> {
+    pub(super) fn to_leaf_dependency(&self) -> Option<merkle_log::LeafDependency> {
         let Self::Absent(record) = self else { return None };
-        if revised(record).is_some() {
+        if revisioned_kind(record).is_some() {
             return None;
         }
         let name = record.strip_prefix(&[tables::KEY]).unwrap_or_default();
         let id = String::from_utf8_lossy(name).replace('\0', "/");
-        Some(merkle_log::Anchor { what: self.what().into(), id, revision: 0 })
+        Some(merkle_log::LeafDependency { what: self.kind().into(), id, revision: 0 })
     }
 }

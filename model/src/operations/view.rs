@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::keys::Limits;
 use crate::machine::records::{parse, read};
-use crate::machine::tables::{self, key_of};
-use crate::machine::{Broken, Records};
+use crate::machine::tables::{self, record_key};
+use crate::machine::{Records, StateReadError};
 
 /// A number of operations and their total size.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
@@ -27,7 +27,7 @@ pub struct Usage {
 
 impl Usage {
     /// Returns how many operations and bytes remain under `limits`.
-    pub fn left_of(&self, limits: Limits) -> Limits {
+    pub fn remaining(&self, limits: Limits) -> Limits {
         let left = |limit: Option<u64>, used| limit.map(|limit| limit.saturating_sub(used));
         Limits {
             uses: left(limits.uses, self.protected.uses),
@@ -37,35 +37,39 @@ impl Usage {
 }
 
 /// Returns a key's usage, summed over all versions.
-pub fn key_usage(records: &impl Records, key: KeyId) -> Result<Usage, Broken> {
-    usage(records, key, crate::at::WHOLE)
+pub fn key_usage(records: &impl Records, key: KeyId) -> Result<Usage, StateReadError> {
+    usage(records, key, crate::at::WHOLE_KEY)
 }
 
 /// A pagination cursor over the usage counters.
-type Counted = Option<(KeyId, Version)>;
+type UsageCursor = Option<(KeyId, Version)>;
 
 /// Scans the next `limit` usage records and returns each key's last-used time, with the next
 /// cursor.
 pub fn last_uses(
     records: &impl Records,
-    after: Counted,
+    after: UsageCursor,
     limit: usize,
-) -> Result<(Vec<(KeyId, Time)>, Counted), Broken> {
-    let after = after.map(|(key, version)| place(key, version));
+) -> Result<(Vec<(KeyId, Time)>, UsageCursor), StateReadError> {
+    let after = after.map(|(key, version)| usage_record_key(key, version));
     let (mut used, mut last) = (Vec::new(), None);
     for (record, bytes) in records.scan(&[tables::USAGE], after.as_deref(), limit)? {
-        let (key, version) = *last.insert(tables::version_of(&record, 1)?);
-        if version == crate::at::WHOLE {
+        let (key, version) = *last.insert(tables::parse_version_at(&record, 1)?);
+        if version == crate::at::WHOLE_KEY {
             used.extend(parse::<Usage>(&record, &bytes)?.last.map(|at| (key, at)));
         }
     }
     Ok((used, last))
 }
 
-pub fn usage(records: &impl Records, key: KeyId, version: Version) -> Result<Usage, Broken> {
-    Ok(read(records, &place(key, version))?.unwrap_or_default())
+pub fn usage(
+    records: &impl Records,
+    key: KeyId,
+    version: Version,
+) -> Result<Usage, StateReadError> {
+    Ok(read(records, &usage_record_key(key, version))?.unwrap_or_default())
 }
 
-pub(crate) fn place(key: KeyId, version: Version) -> Vec<u8> {
-    key_of(tables::USAGE, &[&key.0, &version.0.to_be_bytes()])
+pub(crate) fn usage_record_key(key: KeyId, version: Version) -> Vec<u8> {
+    record_key(tables::USAGE, &[&key.0, &version.0.to_be_bytes()])
 }

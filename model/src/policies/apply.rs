@@ -6,16 +6,16 @@ use model_types::{Namespace, Scope};
 use super::change::{PolicyChange, PutPolicy};
 use super::state::Policy;
 use super::{record_keys as at, view};
-use crate::access::{self, Put};
+use crate::access::{self, PutOutcome};
 use crate::keys;
 use crate::machine::records::parse;
-use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
-use crate::namespaces::Countable;
+use crate::machine::{ApplyContext, ApplyError, Principal, Receipt, Records, Reject};
+use crate::namespaces::QuotaResource;
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_policies(&mut self, change: &PolicyChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_policies(&mut self, change: &PolicyChange) -> Result<Receipt, ApplyError> {
         self.access()?;
-        let (scope, id) = change.about();
+        let (scope, id) = change.scope_and_id();
         let (record, before) = (at::policy(scope, id), view::policy(&self.draft, scope, id)?);
         if let Some(before) = &before {
             self.remove_policy(record.clone(), before)?;
@@ -23,33 +23,33 @@ impl<R: Records> Applying<'_, R> {
         let revision = before.map(|it| it.revision);
         let receipt = match change {
             PolicyChange::PutPolicy(it) => {
-                Reject::unless_expected(it.expected, revision)?;
+                Reject::check_revision(it.expected, revision)?;
                 self.add_policy(record, it, revision.is_none())?;
-                Receipt::Put(Put { revision: self.revision, is_new: revision.is_none() })
+                Receipt::Put(PutOutcome { revision: self.revision, is_new: revision.is_none() })
             }
             PolicyChange::DeletePolicy(it) => {
                 revision.ok_or_else(|| Reject::NotFound(format!("the policy {id}")))?;
-                Reject::unless_expected(it.expected, revision)?;
-                self.count(scope, Countable::Policies, -1)?;
+                Reject::check_revision(it.expected, revision)?;
+                self.count(scope, QuotaResource::Policies, -1)?;
                 Receipt::Done
             }
         };
         match scope {
-            Scope::Cluster | Scope::Namespace(_) => self.touch_scope(scope)?,
+            Scope::Cluster | Scope::Namespace(_) => self.bump_scope_revision(scope)?,
             Scope::Key(namespace, name) => {
                 let mut key = keys::view::key(&self.draft, namespace, name)?
                     .ok_or_else(|| Reject::NotFound(format!("the key {name}")))?;
                 key.life.rules.revision = self.revision;
                 key.life.rules.has_policies =
                     !view::policies(&self.draft, scope, None, 1)?.is_empty();
-                self.changed(key)?;
+                self.save_key_with_receipt(key)?;
             }
         }
         Ok(receipt)
     }
 
     /// Removes all policies of a deleted namespace and of its destroyed keys.
-    pub(crate) fn drop_policies(&mut self, namespace: &Namespace) -> Result<(), Stop> {
+    pub(crate) fn drop_policies(&mut self, namespace: &Namespace) -> Result<(), ApplyError> {
         for (record, value) in self.draft.scan(&at::all_in(namespace), None, usize::MAX)? {
             let policy = parse(&record, &value)?;
             self.remove_policy(record, &policy)?;
@@ -57,42 +57,47 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn add_policy(&mut self, record: Vec<u8>, put: &PutPolicy, is_new: bool) -> Result<(), Stop> {
+    fn add_policy(
+        &mut self,
+        record: Vec<u8>,
+        put: &PutPolicy,
+        is_new: bool,
+    ) -> Result<(), ApplyError> {
         let PutPolicy { scope, id, text, description, .. } = put.clone();
         if is_new {
-            let most = match scope {
+            let max = match scope {
                 Scope::Cluster => CLUSTER_POLICIES_MAX,
                 Scope::Namespace(_) => NAMESPACE_POLICIES_MAX,
                 Scope::Key(..) => KEY_POLICIES_MAX,
             } as usize;
-            if self.draft.scan(&at::policies(&scope), None, most)?.len() == most {
-                let why = format!("policies of {scope}: at most {most}");
-                return Err(Reject::QuotaExceeded(why).into());
+            if self.draft.scan(&at::policies(&scope), None, max)?.len() == max {
+                let message = format!("policies of {scope}: at most {max}");
+                return Err(Reject::QuotaExceeded(message).into());
             }
-            self.count(&scope, Countable::Policies, 1)?;
+            self.count(&scope, QuotaResource::Policies, 1)?;
         }
         let policy = Policy { revision: self.revision, text, description };
         for machine in policy.machines() {
             if access::view::machine(&self.draft, machine)?.is_some() {
-                self.draft.put(at::naming(machine, &record), &(&scope, &id));
-                self.touch_account(&Principal::Machine(machine))?;
+                self.draft.put(at::machine_policy(machine, &record), &(&scope, &id));
+                self.bump_account_revision(&Principal::Machine(machine))?;
             }
         }
         if put.singles_out {
-            self.draft.put(at::singling(&record), &scope);
+            self.draft.put(at::targeted_forbid(&record), &scope);
         }
         self.draft.put(record, &policy);
         Ok(())
     }
 
-    fn remove_policy(&mut self, record: Vec<u8>, policy: &Policy) -> Result<(), Stop> {
+    fn remove_policy(&mut self, record: Vec<u8>, policy: &Policy) -> Result<(), ApplyError> {
         for machine in policy.machines() {
-            self.draft.remove(at::naming(machine, &record));
+            self.draft.remove(at::machine_policy(machine, &record));
             if access::view::machine(&self.draft, machine)?.is_some() {
-                self.touch_account(&Principal::Machine(machine))?;
+                self.bump_account_revision(&Principal::Machine(machine))?;
             }
         }
-        self.draft.remove(at::singling(&record));
+        self.draft.remove(at::targeted_forbid(&record));
         self.draft.remove(record);
         Ok(())
     }

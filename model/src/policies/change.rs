@@ -3,14 +3,14 @@
 use model_types::{Name, Revision, Scope};
 use serde::{Deserialize, Serialize};
 
-use crate::access::{ACCESS_FORMAT, Put};
+use crate::access::{ACCESS_FORMAT, PutOutcome};
 use crate::machine::changes;
 use crate::machine::details::{Details, text};
 
 changes! {
     /// A change to a Cedar policy.
     PolicyChange {
-        PutPolicy -> Put,
+        PutPolicy -> PutOutcome,
         DeletePolicy -> (),
     }
 }
@@ -31,11 +31,11 @@ impl PolicyChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::PutPolicy(_))
     }
 
-    pub(crate) fn about(&self) -> (&Scope, &Name) {
+    pub(crate) fn scope_and_id(&self) -> (&Scope, &Name) {
         match self {
             Self::PutPolicy(it) => (&it.scope, &it.id),
             Self::DeletePolicy(it) => (&it.scope, &it.id),
@@ -43,7 +43,7 @@ impl PolicyChange {
     }
 
     pub(crate) fn details(&self) -> Details {
-        let (scope, id) = self.about();
+        let (scope, id) = self.scope_and_id();
         let whole = if let Self::PutPolicy(it) = self { text(&it.text) } else { None };
         vec![("policy", text(id)), ("scope", text(scope)), ("text", whole)]
     }

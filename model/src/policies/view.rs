@@ -4,10 +4,14 @@ use model_types::{MachineId, Name, Namespace, Scope};
 
 use super::record_keys as at;
 use super::state::Policy;
-use crate::machine::records::{WHOLE, parse, range, read};
-use crate::machine::{Broken, Records, tables};
+use crate::machine::records::{FULL_SCAN_LIMIT, parse, range, read};
+use crate::machine::{Records, StateReadError, tables};
 
-pub fn policy(records: &impl Records, scope: &Scope, id: &Name) -> Result<Option<Policy>, Broken> {
+pub fn policy(
+    records: &impl Records,
+    scope: &Scope,
+    id: &Name,
+) -> Result<Option<Policy>, StateReadError> {
     read(records, &at::policy(scope, id))
 }
 
@@ -18,7 +22,7 @@ pub fn policies(
     scope: &Scope,
     after: Option<&str>,
     limit: usize,
-) -> Result<Vec<(Name, Policy)>, Broken> {
+) -> Result<Vec<(Name, Policy)>, StateReadError> {
     let prefix = at::policies(scope);
     let after = after.map(|id| [&prefix, id.as_bytes()].concat());
     let read = |(record, bytes): &(Vec<u8>, Vec<u8>)| {
@@ -28,7 +32,10 @@ pub fn policies(
     records.scan(&prefix, after.as_deref(), limit)?.iter().map(read).collect()
 }
 
-pub fn has_key_policies(records: &impl Records, namespace: &Namespace) -> Result<bool, Broken> {
+pub fn has_key_policies(
+    records: &impl Records,
+    namespace: &Namespace,
+) -> Result<bool, StateReadError> {
     let behind_own = [at::all_in(namespace), vec![0, u8::MAX]].concat();
     Ok(!records.scan(&at::all_in(namespace), Some(&behind_own), 1)?.is_empty())
 }
@@ -38,17 +45,17 @@ pub fn has_key_policies(records: &impl Records, namespace: &Namespace) -> Result
 pub fn policies_naming(
     records: &impl Records,
     machine: MachineId,
-) -> Result<Vec<(Scope, Name)>, Broken> {
-    range(records, &at::namings(machine), None, WHOLE)
+) -> Result<Vec<(Scope, Name)>, StateReadError> {
+    range(records, &at::machine_policies(machine), None, FULL_SCAN_LIMIT)
 }
 
 /// Returns the scope of each policy that forbids only some callers. Searches one namespace and its
 /// keys, or everywhere if `namespace` is `None`.
-pub fn singling_out(
+pub fn targeted_forbid_scopes(
     records: &impl Records,
     namespace: Option<&Namespace>,
     limit: usize,
-) -> Result<Vec<Scope>, Broken> {
+) -> Result<Vec<Scope>, StateReadError> {
     let policies = namespace.map_or(vec![tables::POLICY], at::all_in);
-    range(records, &at::singling(&policies), None, limit)
+    range(records, &at::targeted_forbid(&policies), None, limit)
 }

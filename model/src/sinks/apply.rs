@@ -7,11 +7,11 @@ use model_types::limits::SINKS_MAX;
 use super::change::{MoveSinks, PutSink, SinkChange};
 use super::state::{Destination, Sender, Sink};
 use super::view;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 use crate::{audit, members};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_sinks(&mut self, change: &SinkChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_sinks(&mut self, change: &SinkChange) -> Result<Receipt, ApplyError> {
         match change {
             SinkChange::PutSink(it) => self.put_sink(it),
             SinkChange::DeleteSink(it) => self.delete_sink(&it.id),
@@ -19,7 +19,7 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    fn put_sink(&mut self, put: &PutSink) -> Result<Receipt, Stop> {
+    fn put_sink(&mut self, put: &PutSink) -> Result<Receipt, ApplyError> {
         let PutSink { id, destination, filter, secret, key, position, .. } = put.clone();
         let (old, size) = (self.replaced_sink(put)?, self.audit_head()?.tree.size());
         let minimum = audit::view::audit_log(&self.draft)?.map_or(0, |log| log.minimum);
@@ -52,13 +52,13 @@ impl<R: Records> Applying<'_, R> {
             positioned,
             revision: self.revision,
         };
-        self.draft.put(view::place(&sink.id), &sink);
+        self.draft.put(view::sink_record_key(&sink.id), &sink);
         Ok(Receipt::Sink(Box::new(Sink { secret: None, ..sink })))
     }
 
     /// Returns the existing sink that `put` replaces, if any. Fails on a conflict or if there are
     /// too many sinks.
-    fn replaced_sink(&self, put: &PutSink) -> Result<Option<Sink>, Stop> {
+    fn replaced_sink(&self, put: &PutSink) -> Result<Option<Sink>, ApplyError> {
         let (mut same, others): (Vec<_>, Vec<_>) =
             view::sinks(&self.draft)?.into_iter().partition(|it| it.id == put.id);
         let shares_file = others.iter().any(|it| shares_file(&it.destination, &put.destination));
@@ -77,15 +77,15 @@ impl<R: Records> Applying<'_, R> {
         Err(reject.into())
     }
 
-    fn delete_sink(&mut self, id: &str) -> Result<Receipt, Stop> {
+    fn delete_sink(&mut self, id: &str) -> Result<Receipt, ApplyError> {
         if let Some(secret) = view::sink(&self.draft, id)?.ok_or_else(|| not_found(id))?.secret {
             self.destroy_key(secret.key)?;
         }
-        self.draft.remove(view::place(id));
+        self.draft.remove(view::sink_record_key(id));
         Ok(Receipt::Done)
     }
 
-    fn move_sinks(&mut self, MoveSinks(moves): &MoveSinks) -> Result<Receipt, Stop> {
+    fn move_sinks(&mut self, MoveSinks(moves): &MoveSinks) -> Result<Receipt, ApplyError> {
         let size = self.audit_head()?.tree.size();
         for moved in moves {
             let Some(mut sink) = view::sink(&self.draft, &moved.id)? else { continue };
@@ -94,13 +94,13 @@ impl<R: Records> Applying<'_, R> {
                 let position = sink.positions.entry(moved.sender).or_default();
                 *position = moved.position.min(size).max(*position);
                 sink.positions.retain(|sender, _| senders.contains(sender));
-                self.draft.put(view::place(&sink.id), &sink);
+                self.draft.put(view::sink_record_key(&sink.id), &sink);
             }
         }
         Ok(Receipt::Done)
     }
 
-    fn senders(&self, destination: &Destination) -> Result<BTreeSet<Sender>, Stop> {
+    fn senders(&self, destination: &Destination) -> Result<BTreeSet<Sender>, ApplyError> {
         let members = members::view::present_members(&self.draft)?;
         Ok(members.iter().map(|member| destination.sender(member.node)).collect())
     }

@@ -43,7 +43,7 @@ impl SinkChange {
     }
 
     /// Whether this change stores caller-supplied text, so that its record size must be checked.
-    pub(crate) fn brings_text(&self) -> bool {
+    pub(crate) fn stores_caller_text(&self) -> bool {
         matches!(self, Self::PutSink(_))
     }
 }

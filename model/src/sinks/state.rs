@@ -82,7 +82,7 @@ impl Destination {
 
     /// Returns the destination's type and address for the audit log. URL paths are omitted because
     /// they often contain credentials.
-    pub(crate) fn recorded(&self) -> (&'static str, &str) {
+    pub(crate) fn audit_summary(&self) -> (&'static str, &str) {
         match self {
             Self::File { path, .. } => ("file", path),
             Self::Syslog { address, .. } | Self::SyslogWithNewlines { address, .. } => {

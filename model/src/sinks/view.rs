@@ -2,18 +2,18 @@
 
 use super::state::Sink;
 use crate::machine::records::{read, table};
-use crate::machine::tables::{self, key_of};
-use crate::machine::{Broken, Records};
+use crate::machine::tables::{self, record_key};
+use crate::machine::{Records, StateReadError};
 
-pub fn sink(records: &impl Records, id: &str) -> Result<Option<Sink>, Broken> {
-    read(records, &place(id))
+pub fn sink(records: &impl Records, id: &str) -> Result<Option<Sink>, StateReadError> {
+    read(records, &sink_record_key(id))
 }
 
 /// Returns all audit sinks, ordered by id.
-pub fn sinks(records: &impl Records) -> Result<Vec<Sink>, Broken> {
+pub fn sinks(records: &impl Records) -> Result<Vec<Sink>, StateReadError> {
     table(records, tables::SINK)
 }
 
-pub(super) fn place(id: &str) -> Vec<u8> {
-    key_of(tables::SINK, &[id.as_bytes()])
+pub(super) fn sink_record_key(id: &str) -> Vec<u8> {
+    record_key(tables::SINK, &[id.as_bytes()])
 }

@@ -8,14 +8,16 @@ use model_types::{Epoch, KeyId, NodeId};
 use super::change::SuccessionChange;
 use super::pages::pages;
 use super::record_keys as at;
-use super::state::{Callers, NoSuccession, Plan, SUCCESSION_FORMAT, Succession};
-use crate::access::{self, Founding};
+use super::state::{
+    CredentialHandling, SUCCESSION_FORMAT, Succession, SuccessionError, SuccessionPlan,
+};
+use crate::access::{self, BootstrapRecord};
 use crate::cluster::{self, Cluster};
 use crate::joins;
 use crate::kek::{self, EpochState};
-use crate::keys::{self, NextVersion, Progress};
+use crate::keys::{self, BulkRotationProgress, NextVersion};
 use crate::machine::records::read;
-use crate::machine::{Applying, Changes, Receipt, Records, Reject, Stop, tables};
+use crate::machine::{ApplyContext, ApplyError, Changes, Receipt, Records, Reject, tables};
 use crate::members::Member;
 
 /// Computes the changes that turn a cluster's records into those of its successor. The lineage,
@@ -24,50 +26,61 @@ use crate::members::Member;
 /// # Errors
 ///
 /// Fails without changing anything if the plan does not match the records, or they cannot be read.
-pub fn succeed(records: &impl Records, plan: &Plan) -> Result<Changes, NoSuccession> {
-    let cluster = cluster::view::cluster(records)?.ok_or(NoSuccession::Uninitialised)?;
+pub fn create_successor(
+    records: &impl Records,
+    plan: &SuccessionPlan,
+) -> Result<Changes, SuccessionError> {
+    let cluster = cluster::view::cluster(records)?.ok_or(SuccessionError::Uninitialised)?;
     let found = plan.member.node;
     if found != cluster.next_node {
-        return Err(NoSuccession::OtherNode { expected: cluster.next_node, found });
+        return Err(SuccessionError::UnexpectedNodeId { expected: cluster.next_node, found });
     }
     if plan.cluster == cluster.id {
-        return Err(NoSuccession::SameCluster);
+        return Err(SuccessionError::SameCluster);
     }
     if plan.revision.0 <= plan.index {
-        return Err(NoSuccession::GoesBack { last: plan.index, found: plan.revision });
+        return Err(SuccessionError::RevisionTooLow { last: plan.index, found: plan.revision });
     }
     let now = cluster::view::now(records)?.max(plan.at);
-    let mut applying = Applying::new(records, plan.revision, now);
-    applying.succeed(records, cluster, plan)?;
+    let mut applying = ApplyContext::new(records, plan.revision, now);
+    applying.create_successor(records, cluster, plan)?;
     Ok(applying.draft.into_changes())
 }
 
-impl From<Stop> for NoSuccession {
-    fn from(stop: Stop) -> Self {
+impl From<ApplyError> for SuccessionError {
+    fn from(stop: ApplyError) -> Self {
         match stop {
-            Stop::Rejected(reject) => reject.into(),
-            Stop::Broken(broken) => broken.into(),
+            ApplyError::Rejected(reject) => reject.into(),
+            ApplyError::Unreadable(broken) => broken.into(),
         }
     }
 }
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_succession(&mut self, change: &SuccessionChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_succession(
+        &mut self,
+        change: &SuccessionChange,
+    ) -> Result<Receipt, ApplyError> {
         match change {
             SuccessionChange::RotateSucceeded(it) => {
-                self.rotate_succeeded(it.upto, it.passed, &it.items)
+                self.rotate_inherited_keys(it.upto, it.passed, &it.items)
             }
         }
     }
 
-    fn succeed(&mut self, records: &R, cluster: Cluster, plan: &Plan) -> Result<(), NoSuccession> {
+    fn create_successor(
+        &mut self,
+        records: &R,
+        cluster: Cluster,
+        plan: &SuccessionPlan,
+    ) -> Result<(), SuccessionError> {
         self.draft.put(crate::at::clock(), &self.now);
         self.replace_members(records, plan)?;
-        self.replace_callers(records, &plan.callers)?;
+        self.replace_credentials(records, &plan.credentials)?;
         if let Some(tombstones) = &plan.tombstones {
-            self.bury(records, tombstones, plan)?;
+            self.apply_tombstones(records, tombstones, plan)?;
         }
-        self.succeed_audit(plan)?;
+        self.continue_audit_log(plan)?;
         self.hand_over_epochs(plan.member.node, cluster.active_epoch, &plan.shares)?;
         let succession = Succession {
             cause: plan.cause,
@@ -78,7 +91,10 @@ impl<R: Records> Applying<'_, R> {
             reason: plan.reason.clone(),
             node: plan.member.node,
             latest_epoch: cluster.latest_epoch,
-            rotation: Progress { keys: count(records, tables::KEY_NAME)?, ..Progress::default() },
+            rotation: BulkRotationProgress {
+                keys: count(records, tables::KEY_NAME)?,
+                ..BulkRotationProgress::default()
+            },
         };
         self.draft.put(at::succession(self.revision), &succession);
         let next = Cluster {
@@ -92,8 +108,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn replace_members(&mut self, records: &R, plan: &Plan) -> Result<(), Stop> {
-        let Plan { member, admits, .. } = plan;
+    fn replace_members(&mut self, records: &R, plan: &SuccessionPlan) -> Result<(), ApplyError> {
+        let SuccessionPlan { member, kept_join_token: admits, .. } = plan;
         let admission = match admits {
             Some(id) => {
                 joins::view::join_token(records, *id)?.zip(joins::view::grant(records, *id)?)
@@ -114,21 +130,30 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn replace_callers(&mut self, records: &R, callers: &Callers) -> Result<(), Stop> {
-        let Callers::Dropped { bootstrap } = callers else { return Ok(()) };
+    fn replace_credentials(
+        &mut self,
+        records: &R,
+        callers: &CredentialHandling,
+    ) -> Result<(), ApplyError> {
+        let CredentialHandling::Dropped { bootstrap } = callers else { return Ok(()) };
         self.drop_credentials()?;
-        let memory = [tables::DONE, tables::ANSWERED, tables::EXPIRY, tables::ANSWERED_COUNT];
+        let memory = [
+            tables::APPLIED_OPERATION,
+            tables::IDEMPOTENCY,
+            tables::EXPIRY,
+            tables::IDEMPOTENCY_COUNT,
+        ];
         for table in
             [tables::TOKEN, tables::TOKEN_DIGEST, tables::TOKEN_USE].into_iter().chain(memory)
         {
             self.drop_table(records, table)?;
         }
         self.put_token(bootstrap);
-        self.adopt(bootstrap)?;
-        self.lapse_again(records)?;
-        if access::view::founding(records)?.is_some() {
-            let founding = Founding { first_token: bootstrap.id, used: false };
-            self.draft.put(crate::at::founding(), &founding);
+        self.migrate_legacy_token(bootstrap)?;
+        self.requeue_expiries(records)?;
+        if access::view::bootstrap_record(records)?.is_some() {
+            let founding = BootstrapRecord { first_token: bootstrap.id, used: false };
+            self.draft.put(crate::at::bootstrap_record(), &founding);
         }
         Ok(())
     }
@@ -140,9 +165,9 @@ impl<R: Records> Applying<'_, R> {
         node: NodeId,
         active: Epoch,
         shares: &BTreeMap<Epoch, Vec<u8>>,
-    ) -> Result<(), NoSuccession> {
+    ) -> Result<(), SuccessionError> {
         for mut epoch in kek::view::epochs(&self.draft)? {
-            let under = kek::view::count_under(&self.draft, epoch.epoch)?;
+            let under = kek::view::count_under_epoch(&self.draft, epoch.epoch)?;
             epoch.shares.clear();
             epoch.acknowledged.clear();
             epoch.forgotten.clear();
@@ -151,7 +176,7 @@ impl<R: Records> Applying<'_, R> {
             epoch.made_by = node;
             if epoch.epoch == active || under > 0 {
                 let share = shares.get(&epoch.epoch);
-                let share = share.ok_or(NoSuccession::MissingShare(epoch.epoch))?;
+                let share = share.ok_or(SuccessionError::MissingShare(epoch.epoch))?;
                 epoch.shares.insert(node, share.clone());
                 epoch.acknowledged.insert(node);
             } else if epoch.state == EpochState::Distributing {
@@ -163,7 +188,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn drop_table(&mut self, records: &R, table: u8) -> Result<(), Stop> {
+    fn drop_table(&mut self, records: &R, table: u8) -> Result<(), ApplyError> {
         for page in pages(records, vec![table]) {
             for (record, _) in page? {
                 self.draft.remove(record);
@@ -174,12 +199,12 @@ impl<R: Records> Applying<'_, R> {
 
     /// Rotates a batch of keys after a restore or recovery. Keys that were rotated in the meantime
     /// are skipped.
-    fn rotate_succeeded(
+    fn rotate_inherited_keys(
         &mut self,
         upto: Option<KeyId>,
         passed: u64,
         items: &[NextVersion],
-    ) -> Result<Receipt, Stop> {
+    ) -> Result<Receipt, ApplyError> {
         let last = self.draft.scan(&[tables::SUCCESSION], None, usize::MAX)?.pop();
         let (record, _) = last.ok_or_else(|| {
             Reject::WrongState("this cluster was not restored or recovered".into())
@@ -190,14 +215,14 @@ impl<R: Records> Applying<'_, R> {
             .ok_or_else(|| Reject::WrongState("every key was rotated already".into()))?;
         let active = self.cluster()?.active_epoch;
         if active <= succession.latest_epoch {
-            let why = format!(
+            let message = format!(
                 "KEK epoch {active} was in HSMs of the old cluster: the KEK must be rotated first"
             );
-            return Err(Reject::WrongState(why).into());
+            return Err(Reject::WrongState(message).into());
         }
-        self.take_next_versions(active, items)?;
+        self.rotate_batch(active, items)?;
         let since = succession.at;
-        self.note_left_out(&succession.rotation, (upto, passed), |applying, key| {
+        self.record_skipped_rotations(&succession.rotation, (upto, passed), |applying, key| {
             let primary = keys::view::version(&applying.draft, key.id, key.primary)?;
             Ok(primary.is_some_and(|primary| primary.created_at <= since))
         })?;
@@ -207,7 +232,7 @@ impl<R: Records> Applying<'_, R> {
     }
 }
 
-fn count(records: &impl Records, table: u8) -> Result<u64, Stop> {
+fn count(records: &impl Records, table: u8) -> Result<u64, ApplyError> {
     let mut found = 0;
     for page in pages(records, vec![table]) {
         found += page?.len() as u64;

@@ -1,7 +1,7 @@
 //! Succession: a new cluster replaces an old one, starting from a backup or a surviving node.
 //!
-//! The keys carry over unchanged, but the membership does not. A [`Plan`] describes the new
-//! cluster, and [`succeed`] computes the changes. A [`Succession`] record then identifies the
+//! The keys carry over unchanged, but the membership does not. A [`SuccessionPlan`] describes the new
+//! cluster, and [`create_successor`] computes the changes. A [`Succession`] record then identifies the
 //! predecessor and tracks the rotation of every primary key version.
 
 mod apply;
@@ -12,9 +12,9 @@ mod state;
 mod tombstones;
 pub(crate) mod view;
 
-pub use apply::succeed;
+pub use apply::create_successor;
 pub use change::{RotateSucceeded, SuccessionChange};
 pub use state::{
-    Callers, Cause, Forbidden, NoSuccession, Plan, SUCCESSION_FORMAT, Succession, Tombstone,
-    Tombstones,
+    CredentialHandling, SUCCESSION_FORMAT, Succession, SuccessionCause, SuccessionError,
+    SuccessionPlan, Tombstone, TombstoneState, Tombstones,
 };

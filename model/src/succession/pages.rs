@@ -1,18 +1,18 @@
 //! Paged scans of tables that are too large to read at once.
 
-use crate::machine::{Broken, Record, Records};
+use crate::machine::{Record, Records, StateReadError};
 
 /// The number of records per page.
-const PAGE: usize = 1_000;
+const PAGE_SIZE: usize = 1_000;
 
 /// The records under a prefix, a page at a time.
 pub(super) fn pages<R: Records>(
     records: &R,
     prefix: Vec<u8>,
-) -> impl Iterator<Item = Result<Vec<Record>, Broken>> + '_ {
+) -> impl Iterator<Item = Result<Vec<Record>, StateReadError>> + '_ {
     let mut after: Option<Vec<u8>> = None;
     std::iter::from_fn(move || {
-        let page = records.scan(&prefix, after.as_deref(), PAGE);
+        let page = records.scan(&prefix, after.as_deref(), PAGE_SIZE);
         if let Ok(page) = &page {
             after = Some(page.last()?.0.clone());
         }

@@ -2,8 +2,8 @@
 
 use model_types::Revision;
 
-use crate::machine::tables::{self, key_of};
+use crate::machine::tables::{self, record_key};
 
 pub(crate) fn succession(at: Revision) -> Vec<u8> {
-    key_of(tables::SUCCESSION, &[&at.0.to_be_bytes()])
+    record_key(tables::SUCCESSION, &[&at.0.to_be_bytes()])
 }

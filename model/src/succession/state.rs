@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::access::Token;
-use crate::keys::{Phase, Progress};
-use crate::machine::{Broken, Reject};
+use crate::keys::{BulkRotationProgress, Phase};
+use crate::machine::{Reject, StateReadError};
 use crate::members::Member;
 
 /// The first state format that supports restore and recovery. A successor cluster is upgraded to at
@@ -17,7 +17,7 @@ pub const SUCCESSION_FORMAT: u16 = 2;
 
 /// Where a successor cluster got its initial state.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub enum Cause {
+pub enum SuccessionCause {
     /// The cluster was restored from a backup.
     Restored,
     /// The cluster was recovered from a node that survived the loss of the quorum.
@@ -28,7 +28,7 @@ pub enum Cause {
 /// that follows.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Succession {
-    pub cause: Cause,
+    pub cause: SuccessionCause,
     /// The id of the predecessor cluster.
     pub from: ClusterId,
     /// The Raft term of the last entry inherited from the predecessor cluster.
@@ -41,13 +41,13 @@ pub struct Succession {
     pub node: NodeId,
     /// The newest KEK epoch that the old cluster's HSMs held.
     pub latest_epoch: Epoch,
-    pub rotation: Progress,
+    pub rotation: BulkRotationProgress,
 }
 
 /// The parameters of the new cluster that a restore or recovery creates.
 #[derive(Clone, Debug)]
-pub struct Plan {
-    pub cause: Cause,
+pub struct SuccessionPlan {
+    pub cause: SuccessionCause,
     pub cluster: ClusterId,
     /// The new cluster's first member, approved by the operators. Its id must be the old cluster's
     /// next unused node id.
@@ -62,9 +62,9 @@ pub struct Plan {
     /// Every KEK still in use, wrapped for the first member. A value is empty if the member's HSM
     /// already holds that KEK.
     pub shares: BTreeMap<Epoch, Vec<u8>>,
-    pub callers: Callers,
+    pub credentials: CredentialHandling,
     /// A join token to keep, together with its admission grant. All other join tokens are dropped.
-    pub admits: Option<TokenId>,
+    pub kept_join_token: Option<TokenId>,
     pub tombstones: Option<Tombstones>,
     /// The index of the oldest audit leaf that is available to the new cluster.
     pub audit_from: u64,
@@ -72,7 +72,7 @@ pub struct Plan {
 
 /// Whether the old cluster's credentials stay valid in its successor.
 #[derive(Clone, Debug)]
-pub enum Callers {
+pub enum CredentialHandling {
     /// Keep all tokens and idempotency records.
     Kept,
     /// Drop all tokens and idempotency records, and start with a new bootstrap token.
@@ -93,7 +93,7 @@ pub struct Tombstones {
 pub struct Tombstone {
     pub key: KeyId,
     pub version: Option<Version>,
-    pub forbidden: Forbidden,
+    pub forbidden: TombstoneState,
     /// Set if the key or version was deactivated or compromised, which enabling it must not undo.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub final_phase: Option<Phase>,
@@ -105,7 +105,7 @@ pub struct Tombstone {
 
 /// The state that a tombstone imposes on a restored key or version.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
-pub enum Forbidden {
+pub enum TombstoneState {
     Disabled,
     DestructionScheduled { at: Time },
     Destroyed,
@@ -113,19 +113,19 @@ pub enum Forbidden {
 
 /// Why a successor cluster cannot be created from the given records and plan.
 #[derive(Clone, Debug, Error)]
-pub enum NoSuccession {
+pub enum SuccessionError {
     #[error("there is no cluster in the records")]
     Uninitialised,
     #[error("the first member must be node {expected}, got {found}")]
-    OtherNode { expected: NodeId, found: NodeId },
+    UnexpectedNodeId { expected: NodeId, found: NodeId },
     #[error("the new cluster needs an id of its own")]
     SameCluster,
     #[error("the new cluster begins at {found:?}, which is not after entry {last} of the old one")]
-    GoesBack { last: u64, found: Revision },
+    RevisionTooLow { last: u64, found: Revision },
     #[error("keys are wrapped under epoch {0}, and there is no share of it")]
     MissingShare(Epoch),
     #[error(transparent)]
-    Broken(#[from] Broken),
+    Unreadable(#[from] StateReadError),
     #[error("{0}")]
     Rejected(#[from] Reject),
 }

@@ -6,126 +6,137 @@ use std::collections::BTreeSet;
 use model_types::{KeyId, Time, Version};
 
 use super::pages::pages;
-use super::state::{Forbidden, Plan, Tombstone, Tombstones};
-use crate::keys::record_keys::{self as at, Due, WHOLE};
+use super::state::{SuccessionPlan, Tombstone, TombstoneState, Tombstones};
+use crate::keys::record_keys::{self as at, ScheduledAction, WHOLE_KEY};
 use crate::keys::{Key, KeyState, KeyVersion, view};
-use crate::machine::{Applying, Records, Stop};
+use crate::machine::{ApplyContext, ApplyError, Records};
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Disables or destroys the restored keys and versions that the tombstone list names.
-    pub(super) fn bury(
+    pub(super) fn apply_tombstones(
         &mut self,
         records: &R,
         tombstones: &Tombstones,
-        plan: &Plan,
-    ) -> Result<(), Stop> {
+        plan: &SuccessionPlan,
+    ) -> Result<(), ApplyError> {
         // A tombstone list at least as new as the backup is authoritative. An older list cannot
         // schedule or cancel a destruction.
         let current = tombstones.index >= plan.index;
-        for stone @ Tombstone { key, version, forbidden, .. } in &tombstones.list {
-            if self.knows_life()? && self.restore_lifecycle(stone)? {
+        for tombstone @ Tombstone { key, version, forbidden, .. } in &tombstones.list {
+            if self.supports_lifecycle()? && self.restore_lifecycle(tombstone)? {
                 continue;
             }
             // A key that is missing here was created after the backup.
             let Some(found) = view::key_by_id(&self.draft, *key)? else { continue };
             match version {
-                None => self.bury_key(found, *forbidden, current)?,
+                None => self.apply_key_tombstone(found, *forbidden, current)?,
                 Some(version) => {
-                    let held = view::version(&self.draft, *key, *version)?;
-                    if let Some(held) = held {
-                        self.bury_version(found, &held, *forbidden, current)?;
+                    let stored = view::version(&self.draft, *key, *version)?;
+                    if let Some(stored) = stored {
+                        self.apply_version_tombstone(found, &stored, *forbidden, current)?;
                     }
                 }
             }
         }
         if current {
-            let named = tombstones.list.iter().map(|stone| (stone.key, stone.version)).collect();
-            self.cancel_unnamed(records, &named)?;
+            let named = tombstones
+                .list
+                .iter()
+                .map(|tombstone| (tombstone.key, tombstone.version))
+                .collect();
+            self.cancel_unlisted_destructions(records, &named)?;
         }
         Ok(())
     }
 
     /// Restores a compromise, deactivation or suspension. Returns whether that satisfies the tombstone.
-    fn restore_lifecycle(&mut self, stone: &Tombstone) -> Result<bool, Stop> {
-        let Some(mut key) = view::key_by_id(&self.draft, stone.key)? else { return Ok(true) };
-        let suspends = |state| stone.still_processes && state == KeyState::Enabled;
-        let state = match stone.version {
+    fn restore_lifecycle(&mut self, tombstone: &Tombstone) -> Result<bool, ApplyError> {
+        let Some(mut key) = view::key_by_id(&self.draft, tombstone.key)? else { return Ok(true) };
+        let suspends = |state| tombstone.still_processes && state == KeyState::Enabled;
+        let state = match tombstone.version {
             None => {
                 let before = key.clone();
-                match &stone.final_phase {
-                    Some(phase) => key.standing().end_in(phase),
+                match &tombstone.final_phase {
+                    Some(phase) => key.lifecycle_mut().restore_final_phase(phase),
                     None if suspends(key.state) => key.state = KeyState::Suspended,
                     None => {}
                 }
                 if key != before {
-                    self.changed(key.clone())?;
+                    self.save_key_with_receipt(key.clone())?;
                 }
                 key.state
             }
             Some(version) => {
-                let Some(mut held) = view::version(&self.draft, key.id, version)? else {
+                let Some(mut stored) = view::version(&self.draft, key.id, version)? else {
                     return Ok(true);
                 };
-                let before = held.clone();
-                match &stone.final_phase {
-                    Some(phase) => held.standing().end_in(phase),
-                    None if suspends(held.state) => held.state = KeyState::Suspended,
+                let before = stored.clone();
+                match &tombstone.final_phase {
+                    Some(phase) => stored.lifecycle_mut().restore_final_phase(phase),
+                    None if suspends(stored.state) => stored.state = KeyState::Suspended,
                     None => {}
                 }
-                if held != before {
-                    self.version_changed(&key, held.clone())?;
-                    self.changed(key)?;
+                if stored != before {
+                    self.save_version(&key, stored.clone())?;
+                    self.save_key_with_receipt(key)?;
                 }
-                held.state
+                stored.state
             }
         };
-        Ok(stone.still_processes
+        Ok(tombstone.still_processes
             && matches!(state, KeyState::Suspended | KeyState::Deactivated | KeyState::Compromised))
     }
 
-    fn bury_key(&mut self, key: Key, as_of: Forbidden, current: bool) -> Result<(), Stop> {
-        match buried(key.state, as_of, current) {
+    fn apply_key_tombstone(
+        &mut self,
+        key: Key,
+        imposed: TombstoneState,
+        current: bool,
+    ) -> Result<(), ApplyError> {
+        match state_after_tombstone(key.state, imposed, current) {
             None => Ok(()),
-            Some(_) if as_of == Forbidden::Destroyed => self.destroy_key(key.id),
-            Some(state) => self.changed(Key { state, ..key }).map(drop),
+            Some(_) if imposed == TombstoneState::Destroyed => self.destroy_key(key.id),
+            Some(state) => self.save_key_with_receipt(Key { state, ..key }).map(drop),
         }
     }
 
-    fn bury_version(
+    fn apply_version_tombstone(
         &mut self,
         key: Key,
-        held: &KeyVersion,
-        as_of: Forbidden,
+        stored: &KeyVersion,
+        imposed: TombstoneState,
         current: bool,
-    ) -> Result<(), Stop> {
-        match buried(held.state, as_of, current) {
+    ) -> Result<(), ApplyError> {
+        match state_after_tombstone(stored.state, imposed, current) {
             None => return Ok(()),
-            Some(_) if as_of == Forbidden::Destroyed => self.destroy_version(&key, held.version)?,
-            Some(state) => drop(self.version_changed(&key, KeyVersion { state, ..held.clone() })?),
+            Some(_) if imposed == TombstoneState::Destroyed => {
+                self.destroy_version(&key, stored.version)?
+            }
+            Some(state) => drop(self.save_version(&key, KeyVersion { state, ..stored.clone() })?),
         }
-        self.changed(key).map(drop)
+        self.save_key_with_receipt(key).map(drop)
     }
 
     /// Cancels the backup's scheduled destructions that are absent from the newer tombstone list,
     /// because the old cluster had cancelled them.
-    fn cancel_unnamed(
+    fn cancel_unlisted_destructions(
         &mut self,
         records: &R,
         named: &BTreeSet<(KeyId, Option<Version>)>,
-    ) -> Result<(), Stop> {
-        for kind in [Due::DestroyKey, Due::DestroyVersion] {
+    ) -> Result<(), ApplyError> {
+        for kind in [ScheduledAction::DestroyKey, ScheduledAction::DestroyVersion] {
             for page in pages(records, at::all_due(kind)) {
                 for (record, _) in page? {
                     let (_, id, version) = at::parse_due(&record)?;
-                    let whole = version == WHOLE;
+                    let whole = version == WHOLE_KEY;
                     if named.contains(&(id, (!whole).then_some(version))) {
                         continue;
                     }
                     let Some(key) = view::key_by_id(&self.draft, id)? else { continue };
                     if whole {
-                        self.bury_key(key, Forbidden::Disabled, true)?;
-                    } else if let Some(held) = view::version(&self.draft, id, version)? {
-                        self.bury_version(key, &held, Forbidden::Disabled, true)?;
+                        self.apply_key_tombstone(key, TombstoneState::Disabled, true)?;
+                    } else if let Some(stored) = view::version(&self.draft, id, version)? {
+                        self.apply_version_tombstone(key, &stored, TombstoneState::Disabled, true)?;
                     }
                 }
             }
@@ -135,13 +146,21 @@ impl<R: Records> Applying<'_, R> {
 }
 
 /// Returns the key state after applying a tombstone, or `None` if it does not change.
-fn buried(state: KeyState, as_of: Forbidden, current: bool) -> Option<KeyState> {
-    let next = match as_of {
+fn state_after_tombstone(
+    state: KeyState,
+    imposed: TombstoneState,
+    current: bool,
+) -> Option<KeyState> {
+    let next = match imposed {
         _ if state.destroyed_at().is_some() => state,
-        Forbidden::Destroyed => KeyState::Destroyed { at: Time::default() },
+        TombstoneState::Destroyed => KeyState::Destroyed { at: Time::default() },
         _ if !current && state.destroy_at().is_some() => state,
-        Forbidden::DestructionScheduled { at } if current => KeyState::DestructionScheduled { at },
-        Forbidden::DestructionScheduled { .. } | Forbidden::Disabled => KeyState::Disabled,
+        TombstoneState::DestructionScheduled { at } if current => {
+            KeyState::DestructionScheduled { at }
+        }
+        TombstoneState::DestructionScheduled { .. } | TombstoneState::Disabled => {
+            KeyState::Disabled
+        }
     };
     (next != state).then_some(next)
 }

@@ -2,18 +2,18 @@
 
 use model_types::{KeyId, KeyName, Namespace, Operation, Version};
 
-use super::state::{Forbidden, Succession, Tombstone};
+use super::state::{Succession, Tombstone, TombstoneState};
 use crate::keys::{self, Key, KeyState, Phase};
 use crate::machine::records::{parse, table};
-use crate::machine::{Broken, Records, tables};
+use crate::machine::{Records, StateReadError, tables};
 
 /// Returns the restores and recoveries that led to this cluster, oldest first.
-pub fn successions(records: &impl Records) -> Result<Vec<Succession>, Broken> {
+pub fn successions(records: &impl Records) -> Result<Vec<Succession>, StateReadError> {
     table(records, tables::SUCCESSION)
 }
 
 /// A pagination cursor over the keys of all namespaces.
-pub type KeyPlace = (Namespace, KeyName);
+pub type KeyScanCursor = (Namespace, KeyName);
 
 /// Scans a page of keys and returns tombstones for the keys and versions that are disabled,
 /// destroyed or scheduled for destruction. Also returns the cursor of the next page.
@@ -21,7 +21,7 @@ pub fn tombstones(
     records: &impl Records,
     after: Option<(&Namespace, &str)>,
     limit: usize,
-) -> Result<(Vec<Tombstone>, Option<KeyPlace>), Broken> {
+) -> Result<(Vec<Tombstone>, Option<KeyScanCursor>), StateReadError> {
     let after = after.map(|(namespace, name)| keys::record_keys::key(namespace, name));
     let found = records.scan(&keys::record_keys::all_keys(), after.as_deref(), limit)?;
     let (mut tombstones, mut last) = (Vec::new(), None);
@@ -30,11 +30,11 @@ pub fn tombstones(
         tombstones.extend(tombstone(key.id, None, key.state, &key.life.phase));
         // A destroyed key's tombstone already covers all of its versions.
         if key.state.destroyed_at().is_none() {
-            for held in keys::view::versions(records, key.id, None, usize::MAX)? {
-                let is_too_old = held.version < key.decrypt_from()
-                    && held.state.word().allows(Operation::Disable);
-                let state = if is_too_old { KeyState::Disabled } else { held.state };
-                tombstones.extend(tombstone(key.id, Some(held.version), state, &held.phase));
+            for stored in keys::view::versions(records, key.id, None, usize::MAX)? {
+                let is_too_old = stored.version < key.decrypt_from()
+                    && stored.state.kind().allows(Operation::Disable);
+                let state = if is_too_old { KeyState::Disabled } else { stored.state };
+                tombstones.extend(tombstone(key.id, Some(stored.version), state, &stored.phase));
             }
         }
         last = Some((key.namespace, key.name));
@@ -55,12 +55,14 @@ fn tombstone(
     let (forbidden, still_processes) = match state {
         KeyState::Enabled | KeyState::PreActive => return None,
         KeyState::PendingImport if final_phase.is_none() => return None,
-        KeyState::Disabled | KeyState::PendingImport => (Forbidden::Disabled, false),
+        KeyState::Disabled | KeyState::PendingImport => (TombstoneState::Disabled, false),
         KeyState::Suspended | KeyState::Deactivated | KeyState::Compromised => {
-            (Forbidden::Disabled, true)
+            (TombstoneState::Disabled, true)
         }
-        KeyState::DestructionScheduled { at } => (Forbidden::DestructionScheduled { at }, false),
-        KeyState::Destroyed { .. } => (Forbidden::Destroyed, false),
+        KeyState::DestructionScheduled { at } => {
+            (TombstoneState::DestructionScheduled { at }, false)
+        }
+        KeyState::Destroyed { .. } => (TombstoneState::Destroyed, false),
     };
     Some(Tombstone { key, version, forbidden, final_phase, still_processes })
 }

@@ -24,12 +24,12 @@ pub(super) fn check(records: &Map) {
     let tokens: Vec<TokenDetails> = table(records, tables::TOKEN_DETAILS).unwrap();
     let bindings: Vec<Binding> = table(records, tables::BINDING).unwrap();
     let machines: Vec<Machine> = table(records, tables::MACHINE).unwrap();
-    let of_groups = bindings.iter().filter(|it| matches!(it.holder, Holder::Group(..))).count();
+    let of_groups = bindings.iter().filter(|it| matches!(it.holder, RoleHolder::Group(..))).count();
     let offspring = tokens.iter().filter(|it| it.session.is_some() || !it.parents.is_empty());
     for (index, expected) in [
         (tables::TOKEN, tokens.len()),
         (tables::TOKEN_NAME, tokens.len()),
-        (tables::OFFSPRING, offspring.count()),
+        (tables::DESCENDANT, offspring.count()),
         (tables::BINDING_OF, bindings.len()),
         (tables::GROUP_BINDING, of_groups),
         (tables::MACHINE_NAME, machines.len()),
@@ -38,7 +38,7 @@ pub(super) fn check(records: &Map) {
         assert_eq!(size(index), expected, "table {index}");
     }
     for Binding { holder, .. } in &bindings {
-        if let Holder::Principal(Principal::Token(id)) = holder {
+        if let RoleHolder::Principal(Principal::Token(id)) = holder {
             assert!(
                 view::token(records, *id).unwrap().is_some(),
                 "{holder} was deleted but still has a binding"
@@ -81,19 +81,19 @@ fn delete_team() -> Change {
 }
 
 #[test]
-fn tokens_of_before_keep_what_they_could_do() {
+fn legacy_tokens_keep_their_permissions() {
     let mut replica = audited();
     let roles = [TokenRole::Operator, TokenRole::User].into();
-    replica.ok(CreateToken {
+    replica.expect_ok(CreateToken {
         id: token_id(5),
         name: "ops".into(),
         digest: [5; 32],
         roles,
         ttl: None,
     });
-    replica.ok(BeginAccess { minting: Minting::Open });
-    let held = |id: TokenId| -> Vec<String> {
-        let all = view::bindings_of(&replica.records, &Holder::Principal(Principal::Token(id)));
+    replica.expect_ok(BeginAccess { minting: Minting::Open });
+    let stored = |id: TokenId| -> Vec<String> {
+        let all = view::bindings_of(&replica.records, &RoleHolder::Principal(Principal::Token(id)));
         all.unwrap().iter().map(|it| format!("{} {} {:?}", it.role, it.scope, it.origin)).collect()
     };
     let expected = [
@@ -101,10 +101,10 @@ fn tokens_of_before_keep_what_they_could_do() {
         "admin cluster Inherited",
         "user namespace:default WithToken",
     ];
-    assert_eq!(held(token_id(5)), expected);
-    assert_eq!(held(TokenId(id(1))).len(), TokenRole::ALL.len(), "the bootstrap token");
+    assert_eq!(stored(token_id(5)), expected);
+    assert_eq!(stored(TokenId(id(1))).len(), TokenRole::ALL.len(), "the bootstrap token");
     let before = view::access(&replica.records).unwrap();
-    replica.ok(BeginAccess { minting: Minting::Within });
+    replica.expect_ok(BeginAccess { minting: Minting::Within });
     assert_eq!(view::access(&replica.records).unwrap(), before, "initialization is idempotent");
 }
 
@@ -112,67 +112,71 @@ fn tokens_of_before_keep_what_they_could_do() {
 fn a_child_ends_with_its_parent_and_never_outlives_it() {
     let mut replica = with_access();
     for change in [issue(10, |_| {}), child(11, &[10]), child(12, &[10, 11]), child(13, &[10])] {
-        replica.ok(change);
+        replica.expect_ok(change);
     }
-    replica.ok(RevokeToken { id: token_id(11) });
+    replica.expect_ok(RevokeToken { id: token_id(11) });
     assert_eq!(exist(&replica, &[10, 11, 12, 13]), [10, 13]);
-    replica.ok(RenewToken { id: token_id(13), ttl: Span::from_hours(100) });
+    replica.expect_ok(RenewToken { id: token_id(13), ttl: Span::from_hours(100) });
     let renewed = view::token(&replica.records, token_id(13)).unwrap().unwrap();
-    assert_eq!(renewed.expires_at, Some(BEGIN.plus(DAY)));
-    replica.ok(RevokeToken { id: token_id(10) });
+    assert_eq!(renewed.expires_at, Some(START_TIME.plus(DAY)));
+    replica.expect_ok(RevokeToken { id: token_id(10) });
     assert!(exist(&replica, &[10, 13]).is_empty());
 }
 
 #[test]
-fn a_secret_logs_in_as_often_as_it_may_and_its_sessions_end_with_it() {
+fn machine_secret_limits_logins_and_revokes_sessions() {
     let mut replica = with_access();
-    replica.story([(machine(JOB, "job"), "machine job"), (secret(20, Some(2)), "secret")]);
+    replica.assert_results([(machine(JOB, "job"), "machine job"), (secret(20, Some(2)), "secret")]);
     for change in [secret(21, None), login(30, 20), login(31, 20), login(32, 21)] {
-        replica.ok(change);
+        replica.expect_ok(change);
     }
-    assert_eq!(replica.no(login(33, 20)), Reject::Revoked);
-    replica.ok(RevokeSecret { machine: JOB, id: token_id(20) });
+    assert_eq!(replica.expect_rejection(login(33, 20)), Reject::Revoked);
+    replica.expect_ok(RevokeSecret { machine: JOB, id: token_id(20) });
     assert_eq!(exist(&replica, &[30, 31, 32]), [32], "though it was used up");
-    replica.pass(DAY);
+    replica.advance_time(DAY);
     assert!(exist(&replica, &[32]).is_empty(), "a session goes when it ends");
     assert_eq!(view::secrets(&replica.records, JOB).unwrap(), []);
 }
 
 #[test]
-fn a_machine_forgets_who_made_a_secret_when_nothing_of_it_is_left() {
+fn creators_of_expired_secrets_are_pruned() {
     let mut replica = with_access();
-    replica.ok(machine(JOB, "job"));
+    replica.expect_ok(machine(JOB, "job"));
     for number in 20..150 {
-        replica.ok(secret(number, None));
-        replica.pass(DAY);
+        replica.expect_ok(secret(number, None));
+        replica.advance_time(DAY);
     }
     let keepers = view::machine(&replica.records, JOB).unwrap().unwrap().keepers.into_keys();
     assert!(keepers.eq([148, 149].map(|it| Principal::Token(token_id(it)))), "a session may last");
 }
 
 #[test]
-fn a_tenants_token_that_has_ended_takes_no_room() {
+fn expired_token_does_not_block_namespace_deletion() {
     let mut replica = with_access();
-    replica.ok(issue(10, |_| {}));
-    replica.pass(DAY);
-    replica.ok(delete_team());
+    replica.expect_ok(issue(10, |_| {}));
+    replica.advance_time(DAY);
+    replica.expect_ok(delete_team());
 }
 
 #[test]
-fn a_ban_is_shortened_to_the_present_at_most() {
+fn revocation_cutoff_cannot_move_into_the_past() {
     let mut replica = with_access();
     let principal = Principal::User(name("idp"), "u1".into());
     let mut revoke = |not_before, may_shorten| {
-        replica.ok(RevokePrincipal { principal: principal.clone(), not_before, may_shorten });
+        replica.expect_ok(RevokePrincipal {
+            principal: principal.clone(),
+            not_before,
+            may_shorten,
+        });
         view::account(&replica.records, &principal).unwrap().not_before
     };
-    assert_eq!(revoke(Some(BEGIN.plus(DAY)), true), BEGIN.plus(DAY));
-    assert_eq!(revoke(None, false), BEGIN.plus(DAY));
-    assert_eq!(revoke(Some(model_types::Time(0)), true), BEGIN.plus(Span(1)));
+    assert_eq!(revoke(Some(START_TIME.plus(DAY)), true), START_TIME.plus(DAY));
+    assert_eq!(revoke(None, false), START_TIME.plus(DAY));
+    assert_eq!(revoke(Some(model_types::Time(0)), true), START_TIME.plus(Span(1)));
 }
 
 #[test]
-fn quotas_refuse_one_more_and_never_a_removal() {
+fn quotas_limit_additions_but_not_removals() {
     let mut replica = with_access();
     let one = Some(1);
     let quotas = Quotas {
@@ -183,7 +187,7 @@ fn quotas_refuse_one_more_and_never_a_removal() {
         bindings: one,
         ..Quotas::default()
     };
-    replica.ok(set_quotas(quotas));
+    replica.expect_ok(set_quotas(quotas));
     for (first, second, what) in [
         (key_of_team("a"), key_of_team("b"), "keys"),
         (issue(10, |_| {}), issue(11, |_| {}), "tokens"),
@@ -195,39 +199,43 @@ fn quotas_refuse_one_more_and_never_a_removal() {
         ),
         (bind(1, "user:idp/u1"), bind(2, "group:idp/ops"), "bindings"),
     ] {
-        replica.ok(first);
-        assert_eq!(replica.no(second).to_string(), format!("{what} of namespace:team: at most 1"));
+        replica.expect_ok(first);
+        assert_eq!(
+            replica.expect_rejection(second).to_string(),
+            format!("{what} of namespace:team: at most 1")
+        );
     }
-    replica.ok(set_quotas(Quotas { tokens: Some(0), policies: Some(0), ..quotas }));
-    replica.story([
+    replica.expect_ok(set_quotas(Quotas { tokens: Some(0), policies: Some(0), ..quotas }));
+    replica.assert_results([
         (put_policy(in_team(), "p"), "replaced"),
         (RevokeToken { id: token_id(10) }.into(), "done"),
     ]);
 }
 
 #[test]
-fn a_namespace_goes_when_it_is_empty_and_its_name_stays_taken() {
+fn only_empty_namespaces_are_deleted_and_names_stay_reserved() {
     let mut replica = with_access();
     for change in [machine(JOB, "job"), bind(1, "group:idp/ops"), put_policy(in_team(), "p")] {
-        replica.ok(change);
+        replica.expect_ok(change);
     }
-    assert!(replica.no(delete_team()).to_string().contains("machines: 1"));
-    replica.story([(revoke_machine("job"), "done"), (delete_team(), "done")]);
-    let left = [tables::POLICY, tables::NAMING, tables::SINGLING, tables::GROUP_BINDING];
+    assert!(replica.expect_rejection(delete_team()).to_string().contains("machines: 1"));
+    replica.assert_results([(revoke_machine("job"), "done"), (delete_team(), "done")]);
+    let left =
+        [tables::POLICY, tables::MACHINE_POLICY, tables::TARGETED_FORBID, tables::GROUP_BINDING];
     assert!(!replica.records.keys().any(|record| left.contains(&record[0])));
     assert!(matches!(
-        replica.no(create_namespace("team", Quotas::default())),
+        replica.expect_rejection(create_namespace("team", Quotas::default())),
         Reject::AlreadyExists(_)
     ));
     let default = DeleteNamespace { name: Namespace::default(), expected: None };
-    assert!(matches!(replica.no(default), Reject::WrongState(_)));
+    assert!(matches!(replica.expect_rejection(default), Reject::WrongState(_)));
 }
 
 #[test]
 fn only_a_new_configuration_of_an_issuer_ends_its_sessions() {
     let mut replica = with_access();
     let mut put = |audience, keys| {
-        replica.ok(put_issuer(audience, keys));
+        replica.expect_ok(put_issuer(audience, keys));
         let issuer = view::issuer(&replica.records, &name("idp")).unwrap().unwrap();
         let keys = view::issuer_body(&replica.records, &issuer).unwrap().keys;
         (issuer.configured, issuer.revision, keys)
@@ -251,7 +259,7 @@ fn a_statement_of_the_operators_recovers_access_once() {
         ttl: HOUR,
     };
     let used = "the state does not allow that: the statement was used already: sign a new one";
-    replica.story([
+    replica.assert_results([
         (recover(2, 10).into(), used),
         (recover(1, 10).into(), "token recovery"),
         (recover(1, 11).into(), used),
@@ -259,11 +267,11 @@ fn a_statement_of_the_operators_recovers_access_once() {
 }
 
 #[test]
-fn a_restore_lets_no_credential_of_the_backup_in() {
-    let (mut replica, _) = life();
+fn restore_drops_all_credentials() {
+    let (mut replica, _) = history();
     let bootstrap = Token { id: token_id(50), digest: [50; 32], ..initialise().token };
-    let callers = Callers::Dropped { bootstrap: bootstrap.clone().into() };
-    replica.succeed(&Plan { callers, ..plan(&replica) }).unwrap();
+    let callers = CredentialHandling::Dropped { bootstrap: bootstrap.clone().into() };
+    replica.create_successor(&SuccessionPlan { credentials: callers, ..plan(&replica) }).unwrap();
     let records = &replica.records;
     assert_eq!(view::tokens(records).unwrap(), [bootstrap]);
     assert_eq!(
@@ -271,7 +279,7 @@ fn a_restore_lets_no_credential_of_the_backup_in() {
         (vec![], vec![])
     );
     assert_eq!(view::group_bindings(records, &in_team()).unwrap().len(), 1, "rules stay");
-    assert!(view::refused(records, &[3; 32]).unwrap().is_some(), "and so do refusals");
+    assert!(view::denied_credential(records, &[3; 32]).unwrap().is_some(), "and so do refusals");
 }
 
 proptest! {
@@ -280,7 +288,7 @@ proptest! {
     /// Applies random changes. The test replica verifies counts and indexes with [`check`] after
     /// each one.
     #[test]
-    fn counts_and_indexes_hold_whatever_is_told(dice in prop::collection::vec((0..14u8, 0..4u8), 60)) {
+    fn counts_and_indexes_survive_random_changes(dice in prop::collection::vec((0..14u8, 0..4u8), 60)) {
         let mut replica = with_access();
         for (kind, die) in dice {
             let (token, key) = (10 + die, ["a", "b"][usize::from(die % 2)]);
@@ -302,17 +310,17 @@ proptest! {
                 }
                 9 => key_of_team(key),
                 10 => {
-                    let target = Target { namespace: team(), ..target(key) };
+                    let target = KeyChangeTarget { namespace: team(), ..target(key) };
                     ScheduleKeyDestruction { target, after: Some(DAY) }.into()
                 }
                 11 => set_quotas(Quotas { tokens: Some(die.into()), ..Quotas::default() }),
                 12 => RevokeSecret { machine: JOB, id: token_id(30 + die) }.into(),
                 _ => {
-                    replica.pass(Span::from_hours(9 * u64::from(die)));
+                    replica.advance_time(Span::from_hours(9 * u64::from(die)));
                     continue;
                 }
             };
-            drop(replica.tell(change));
+            drop(replica.submit(change));
         }
     }
 }

@@ -20,9 +20,9 @@ pub(super) const JOB: MachineId = MachineId([6; 16]);
 /// Returns a test replica with a `team` namespace and a caller that is subject to quotas.
 pub(super) fn with_access() -> Replica {
     let mut replica = audited();
-    replica.ok(BeginAccess { minting: Minting::Within });
+    replica.expect_ok(BeginAccess { minting: Minting::Within });
     replica.by = Principal::Token(TokenId(id(1)));
-    replica.ok(create_namespace("team", Quotas::default()));
+    replica.expect_ok(create_namespace("team", Quotas::default()));
     replica
 }
 
@@ -87,7 +87,7 @@ pub(super) fn login(number: u8, secret: u8) -> Change {
 }
 
 pub(super) fn bind(number: u64, holder: &str) -> Change {
-    let (holder, role) = (Holder::parse(holder).unwrap(), TokenRole::Officer);
+    let (holder, role) = (RoleHolder::parse(holder).unwrap(), TokenRole::Officer);
     CreateBinding { id: BindingId(id(number)), holder, role, scope: in_team() }.into()
 }
 
@@ -138,16 +138,17 @@ pub(super) fn put_issuer(audience: &str, keys: Option<Vec<JwtKey>>) -> Change {
         mfa_amr: ["otp".into()].into(),
         mfa_acr: BTreeSet::new(),
     };
-    let fetching = Some(Fetching { jwks_url: None, refresh: HOUR, stale_for: DAY });
+    let fetching = Some(JwksFetchConfig { jwks_url: None, refresh: HOUR, stale_for: DAY });
     let login = Some(("cli".into(), vec!["openid".into()]));
     let jwts = JwtIssuer { rules, fetching, ca_pem: None, review: false, login };
     let config = IssuerConfig {
         kind: IssuerKind::Jwt,
         subject_type: SubjectType::User,
         patterns: [("*@example.org".into(), "staff".into())].into(),
-        vouches: Vouches::Jwts(Box::new(jwts)),
+        vouches: CredentialRules::Jwts(Box::new(jwts)),
     };
-    let fetch = Some(Fetch { by: N1, error: keys.is_none().then(|| "no answer".into()) });
+    let fetch =
+        Some(JwksFetchAttempt { by: N1, error: keys.is_none().then(|| "no answer".into()) });
     PutIssuer { name: name("idp"), config, keys, fetch, expected: None }.into()
 }
 
@@ -161,24 +162,24 @@ fn put_certificates(named: &str) -> Change {
         kind: IssuerKind::Certificate,
         subject_type: SubjectType::Service,
         patterns: [].into(),
-        vouches: Vouches::Certificates(rules),
+        vouches: CredentialRules::Certificates(rules),
     };
     PutIssuer { name: name(named), config, keys: None, fetch: None, expected: None }.into()
 }
 
 /// Applies every type of access control change, for the golden files.
-pub(super) fn life() -> (Replica, Vec<Command>) {
+pub(super) fn history() -> (Replica, Vec<Command>) {
     let mut replica = audited();
-    let (somebody, expected) = (Principal::User(name("idp"), "u1".into()), None);
-    let vouched = Vouched {
+    let (user, expected) = (Principal::User(name("idp"), "u1".into()), None);
+    let vouched = SessionOrigin {
         issuer: name("idp"),
         configured: Revision(replica.index + 2),
         key: Some([1; 16]),
         digests: vec![[2; 32]],
-        issued_at: BEGIN,
+        issued_at: START_TIME,
     };
     let session = Session {
-        principal: somebody.clone(),
+        principal: user.clone(),
         groups: vec!["ops".into()],
         method: AuthMethod::Jwt,
         mfa: true,
@@ -188,7 +189,7 @@ pub(super) fn life() -> (Replica, Vec<Command>) {
     let (settings, kek, safeguards, audit, keys) = Default::default();
     let others =
         PatchAuditSettings { others: PatchSafeguards { settings, kek, safeguards }, audit };
-    let (keys_noted, fetch) = (Some(issuer_keys(2)), Fetch { by: N2, error: None });
+    let (keys_noted, fetch) = (Some(issuer_keys(2)), JwksFetchAttempt { by: N2, error: None });
     let changes = [
         BeginAccess { minting: Minting::Open }.into(),
         put_issuer("kms", Some(issuer_keys(1))),
@@ -217,10 +218,14 @@ pub(super) fn life() -> (Replica, Vec<Command>) {
         bind(1, "group:idp/ops"),
         bind(2, "user:idp/u1"),
         DeleteBinding { scope: in_team(), id: BindingId(id(2)), expected }.into(),
-        RevokePrincipal { principal: somebody.clone(), not_before: Some(BEGIN), may_shorten: true }
-            .into(),
-        RefuseCredential { digest: [3; 32], until: BEGIN.plus(HOUR) }.into(),
-        NoteGroups(vec![(somebody, vec!["ops".into()])]).into(),
+        RevokePrincipal {
+            principal: user.clone(),
+            not_before: Some(START_TIME),
+            may_shorten: true,
+        }
+        .into(),
+        RefuseCredential { digest: [3; 32], until: START_TIME.plus(HOUR) }.into(),
+        NoteGroups(vec![(user, vec!["ops".into()])]).into(),
         machine(JOB, "job"),
         machine(MachineId([7; 16]), "old"),
         revoke_machine("old"),
@@ -238,17 +243,17 @@ pub(super) fn life() -> (Replica, Vec<Command>) {
     let (record, revision) = (at::access(), Revision(replica.index + 33));
     let (namespace, name) = (Namespace::default(), "k".into());
     let anchors = vec![
-        Anchor::Revised { record, revision },
-        Anchor::KeyRules { namespace, name, revision: Some(Revision(replica.index + 32)) },
+        ReadSetEntry::Revised { record, revision },
+        ReadSetEntry::KeyRules { namespace, name, revision: Some(Revision(replica.index + 32)) },
     ];
-    let basis = Some(Box::new(Basis {
+    let basis = Some(Box::new(ReadSet {
         key: None,
         by,
         roles: [TokenRole::Admin].into_iter().collect(),
         namespace: Some(team()),
         policies: vec!["cluster/p".into()],
         anchors,
-        valid_until: Some(BEGIN.plus(DAY)),
+        valid_until: Some(START_TIME.plus(DAY)),
     }));
     commands.last_mut().unwrap().attribution =
         Some(Attribution { basis, ..attribution(Action::FreezeNamespace) }.into());

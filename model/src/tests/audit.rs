@@ -6,7 +6,7 @@ use model_types::{
 };
 
 use super::changes::{
-    N1, N2, create, disable, enable, id, key_name, named, new_key, rotate, target, token,
+    N1, N2, create, disable, enable, id, idempotency_key, key_name, new_key, rotate, target, token,
 };
 use super::replica::{Replica, plan};
 use super::sinks::{cosigned_by, file, moved, webhook, witnesses};
@@ -19,11 +19,11 @@ fn begin() -> Change {
 }
 
 pub(super) fn audited() -> Replica {
-    let mut replica = Replica::of_three();
+    let mut replica = Replica::three_nodes();
     replica.by = Principal::Cluster;
     let key = create("k", |key| key.algorithm = Algorithm::Aes128Gcm);
     for change in [SwitchFormat { to: AUDIT_FORMAT }.into(), begin(), token(TOKEN), key] {
-        replica.ok(change);
+        replica.expect_ok(change);
     }
     replica
 }
@@ -46,18 +46,18 @@ pub(super) fn attribution(action: Action) -> Attribution {
 
 /// Builds a batch with one request that encrypts two items with key `k` and has `records` as its
 /// read set.
-pub(super) fn decided(replica: &Replica, records: &[Vec<u8>]) -> Uses {
-    let anchor = |record: &Vec<u8>| match Anchored::of(
+pub(super) fn encrypt_batch(replica: &Replica, records: &[Vec<u8>]) -> Uses {
+    let anchor = |record: &Vec<u8>| match ReadValidation::for_record(
         record,
         replica.records.get(record).map(Vec::as_slice),
     )
     .unwrap()
     {
-        Anchored::By(anchor) => anchor,
-        other @ (Anchored::Implied | Anchored::No) => panic!("{other:?}"),
+        ReadValidation::Entry(anchor) => anchor,
+        other @ (ReadValidation::Implied | ReadValidation::Untracked) => panic!("{other:?}"),
     };
     let (anchors, namespace) = (records.iter().map(anchor).collect(), Namespace::default());
-    let basis = Basis {
+    let basis = ReadSet {
         key: Some(key_name("k")),
         by: caller(),
         roles: [model_types::TokenRole::User].into_iter().collect(),
@@ -66,12 +66,12 @@ pub(super) fn decided(replica: &Replica, records: &[Vec<u8>]) -> Uses {
         anchors,
         valid_until: None,
     };
-    let one = Use {
+    let one = AuditedOperation {
         operation: OperationId(id(5_000)),
         attribution: attribution(Action::Encrypt),
         basis: 0,
         decided_at: Some(replica.now),
-        intent: Intent::Release,
+        intent: IntendedOutcome::Release,
         versions: vec![VersionUse {
             key: replica.key("k").id,
             version: Version::FIRST,
@@ -112,7 +112,7 @@ fn tally(number: u64) -> Change {
 }
 
 /// Applies every type of audit log change, for the golden files.
-pub(super) fn life() -> (Replica, Vec<Command>) {
+pub(super) fn history() -> (Replica, Vec<Command>) {
     let mut replica = audited();
     let (settings, kek, safeguards) = Default::default();
     let audit =
@@ -124,7 +124,7 @@ pub(super) fn life() -> (Replica, Vec<Command>) {
             vkey: Some("vkey".into()),
         }
         .into(),
-        Uses { lost: vec![2], ..decided(&replica, &records(&replica)) }.into(),
+        Uses { lost: vec![2], ..encrypt_batch(&replica, &records(&replica)) }.into(),
         PruneAudit { before: 4, cause: PruneCause::Age }.into(),
         SealHead { signed: None, offer: false }.into(),
         SealHead { signed: Some((7, "line".into())), offer: true }.into(),
@@ -155,9 +155,9 @@ pub(super) fn life() -> (Replica, Vec<Command>) {
 }
 
 #[test]
-fn a_use_is_superseded_by_a_change_of_anything_that_it_rests_on() {
+fn any_read_set_change_supersedes_an_operation() {
     let version = DisableVersion { target: target("k"), version: Version::FIRST };
-    for (record, changes, said) in [
+    for (record, changes, expected) in [
         (0, vec![create("other", |_| {})], "released"),
         (0, vec![rotate("k", 1)], "superseded key"),
         (0, vec![disable("k"), enable("k")], "superseded key"),
@@ -166,27 +166,27 @@ fn a_use_is_superseded_by_a_change_of_anything_that_it_rests_on() {
         (3, vec![create("other", |_| {})], "superseded absent"),
     ] {
         let mut replica = audited();
-        let uses = decided(&replica, &records(&replica)[record..=record]);
+        let uses = encrypt_batch(&replica, &records(&replica)[record..=record]);
         for change in changes {
-            replica.ok(change);
+            replica.expect_ok(change);
         }
-        replica.ok(uses);
-        assert_eq!(last(&replica), format!("encrypt {said}"));
+        replica.expect_ok(uses);
+        assert_eq!(last(&replica), format!("encrypt {expected}"));
     }
 }
 
 #[test]
 fn time_limits_are_compared_at_the_time_of_the_log() {
-    for (passes, valid, said) in
+    for (passes, valid, expected) in
         [(5_000, 9_000, "released"), (5_001, 9_000, "superseded age"), (9, 9, "superseded expired")]
     {
         let mut replica = audited();
-        let mut uses = decided(&replica, &[]);
+        let mut uses = encrypt_batch(&replica, &[]);
         uses.bases[0].valid_until = Some(replica.now.plus(Span(valid)));
         let of_a_slow_clock = replica.command(uses);
-        replica.pass(Span(passes));
+        replica.advance_time(Span(passes));
         replica.run(&of_a_slow_clock).unwrap();
-        assert_eq!(last(&replica), format!("encrypt {said}"));
+        assert_eq!(last(&replica), format!("encrypt {expected}"));
         assert_eq!(Leaf::parse(replica.leaves.last().unwrap()).unwrap().stamp.at, replica.now.0);
     }
 }
@@ -194,10 +194,12 @@ fn time_limits_are_compared_at_the_time_of_the_log() {
 #[test]
 fn a_request_is_counted_whole_or_not_at_all() {
     let mut replica = audited();
-    let (key, uses) = (replica.key("k"), Change::from(decided(&replica, &[])));
+    let (key, uses) = (replica.key("k"), Change::from(encrypt_batch(&replica, &[])));
     let nearly = Usage { protected: Count { uses: (1 << 32) - 3, bytes: 0 }, ..Usage::default() };
-    replica.records.insert(operations::view::place(key.id, Version::FIRST), trust::encode(&nearly));
-    replica.story([(uses.clone(), "[Stands]"), (uses, "[BoundReached]")]);
+    replica
+        .records
+        .insert(operations::view::usage_record_key(key.id, Version::FIRST), trust::encode(&nearly));
+    replica.assert_results([(uses.clone(), "[Stands]"), (uses, "[BoundReached]")]);
     assert_eq!(last(&replica), "encrypt failed limit_reached");
     assert_eq!(
         view::usage(&replica.records, key.id, Version::FIRST).unwrap().protected.uses,
@@ -215,9 +217,10 @@ fn a_request_is_counted_whole_or_not_at_all() {
 fn a_change_has_one_leaf_however_it_ends() {
     let mut replica = audited();
     replica.by = caller();
-    replica.no(disable("other"));
+    replica.expect_rejection(disable("other"));
     assert_eq!(last(&replica), "disable_key rejected not_found");
-    let first = Command { idempotency: Some(named("once", 1)), ..replica.command(disable("k")) };
+    let first =
+        Command { idempotency: Some(idempotency_key("once", 1)), ..replica.command(disable("k")) };
     replica.run(&first).unwrap();
     let (again, _) = apply(&replica.records, (2, 99), &first).unwrap();
     assert_eq!(
@@ -229,9 +232,9 @@ fn a_change_has_one_leaf_however_it_ends() {
 }
 
 #[test]
-fn only_the_marked_head_is_signed_and_strangers_are_counted_seldom() {
-    let (mut replica, _) = life();
-    replica.story([
+fn only_the_marked_head_is_signed_and_tallies_are_rate_limited() {
+    let (mut replica, _) = history();
+    replica.assert_results([
         (
             SealHead { signed: Some((8, "line".into())), offer: false }.into(),
             "the state does not allow that: size 8 is not the tree size that was marked for signing",
@@ -239,19 +242,19 @@ fn only_the_marked_head_is_signed_and_strangers_are_counted_seldom() {
         (tally(1), "done"),
         (tally(2), "the state does not allow that: the node reported unauthenticated requests too recently"),
     ]);
-    replica.pass(Span(10_000));
-    replica.ok(tally(2));
+    replica.advance_time(Span(10_000));
+    replica.expect_ok(tally(2));
     let is_count = |leaf: &&Vec<u8>| Leaf::parse(leaf).unwrap().action == "strangers";
     assert_eq!(replica.leaves.iter().filter(is_count).count(), 2, "what is sent twice counts once");
 }
 
 #[test]
-fn an_heir_continues_the_tree_under_another_origin_and_key() {
-    let (mut replica, _) = life();
+fn successor_continues_the_tree_with_new_origin_and_key() {
+    let (mut replica, _) = history();
     let log = |replica: &Replica| view::audit_log(&replica.records).unwrap().unwrap();
     let old = log(&replica);
-    replica.succeed(&plan(&replica)).unwrap();
-    replica.ok(begin());
+    replica.create_successor(&plan(&replica)).unwrap();
+    replica.expect_ok(begin());
     assert_eq!(last(&replica), "succeeded done recovered");
     assert_eq!(view::witnesses(&replica.records).unwrap()[0].1.size, 0);
     assert_eq!((log(&replica).minimum, log(&replica).kept_from), (5, 4));

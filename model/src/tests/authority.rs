@@ -24,9 +24,9 @@ fn trusted(replica: &Replica) -> Vec<String> {
 
 #[test]
 fn a_ca_is_announced_before_it_issues_and_trusted_after_it_did() {
-    let mut replica = Replica::of_three();
+    let mut replica = Replica::three_nodes();
     let done = "done";
-    replica.story([
+    replica.assert_results([
         (rotate("ca-2", 1, HOUR), "that needs format 3 of the state, which is at format 1"),
         (Change::from(SwitchFormat { to: 3 }), done),
         (Change::from(DropFormerAuthority), "the state does not allow that: no CA was rotated out"),
@@ -46,23 +46,23 @@ fn a_ca_is_announced_before_it_issues_and_trusted_after_it_did() {
         (issuing(&replica), trusted(&replica)),
         (key_name("ca"), vec!["PEM".into(), "PEM ca-2".into()])
     );
-    replica.pass(HOUR);
-    replica.ok(AdvanceAuthority);
+    replica.advance_time(HOUR);
+    replica.expect_ok(AdvanceAuthority);
     assert_eq!(
         (issuing(&replica), trusted(&replica)),
         (key_name("ca-2"), vec!["PEM ca-2".into(), "PEM".into()])
     );
-    replica.story([(
+    replica.assert_results([(
         rotate("ca-3", 1, HOUR),
         "the state does not allow that: another rotation of the CA is still in progress",
     )]);
-    replica.pass(Span::from_hours(24 * 31));
-    replica.ok(AdvanceAuthority);
+    replica.advance_time(Span::from_hours(24 * 31));
+    replica.expect_ok(AdvanceAuthority);
     assert_eq!(trusted(&replica), ["PEM ca-2"]);
     let old = view::key(&replica.records, &Namespace::system(), "ca").unwrap().unwrap();
     assert!(matches!(old.state, KeyState::Destroyed { .. }));
 
-    replica.story([
+    replica.assert_results([
         (rotate("ca-3", 1, Span(0)), done),
         (Change::from(AdvanceAuthority), done),
         (Change::from(DropFormerAuthority), done),

@@ -9,12 +9,12 @@ use crate::{
     RevokeToken, SwitchFormat, Token, view,
 };
 
-fn founded() -> Replica {
-    let mut replica = Replica::of_one();
-    replica.ok(SwitchFormat { to: 4 });
+fn auto_bootstrapped() -> Replica {
+    let mut replica = Replica::single_node();
+    replica.expect_ok(SwitchFormat { to: 4 });
     replica.by = Principal::Cluster;
     let first_token = tokens(&replica)[0].id;
-    replica.ok(RecordFounding { first_token });
+    replica.expect_ok(RecordFounding { first_token });
     replica
 }
 
@@ -22,7 +22,7 @@ fn tokens(replica: &Replica) -> Vec<Token> {
     view::tokens(&replica.records).unwrap()
 }
 
-fn another(number: u64) -> Change {
+fn replace_first_token(number: u64) -> Change {
     Change::from(ReplaceFirstToken {
         id: TokenId(id(number)),
         digest: [u8::try_from(number).unwrap(); 32],
@@ -30,37 +30,39 @@ fn another(number: u64) -> Change {
 }
 
 #[test]
-fn the_first_token_is_made_anew_until_it_was_used() {
-    let mut replica = founded();
+fn first_token_is_replaceable_until_used() {
+    let mut replica = auto_bootstrapped();
     for number in [70, 71] {
-        let Receipt::Token(made) = replica.ok(another(number)) else { panic!("not a token") };
+        let Receipt::Token(made) = replica.expect_ok(replace_first_token(number)) else {
+            panic!("not a token")
+        };
         assert_eq!(made.id, TokenId(id(number)));
         let left = tokens(&replica);
         assert_eq!(left.len(), 1, "the one before is revoked");
         assert_eq!((left[0].id, left[0].roles.len()), (made.id, 4));
     }
-    replica.ok(ClaimFirstToken);
-    let refused = replica.no(another(72));
-    assert!(matches!(refused, Reject::WrongState(why) if why.contains("was used")));
+    replica.expect_ok(ClaimFirstToken);
+    let refused = replica.expect_rejection(replace_first_token(72));
+    assert!(matches!(refused, Reject::WrongState(message) if message.contains("was used")));
     assert_eq!(tokens(&replica)[0].id, TokenId(id(71)));
 }
 
 #[test]
 fn a_first_token_that_was_revoked_does_not_come_back() {
-    let mut replica = founded();
+    let mut replica = auto_bootstrapped();
     let first = tokens(&replica)[0].id;
-    replica.ok(RevokeToken { id: first });
-    assert!(matches!(replica.no(another(70)), Reject::WrongState(_)));
+    replica.expect_ok(RevokeToken { id: first });
+    assert!(matches!(replica.expect_rejection(replace_first_token(70)), Reject::WrongState(_)));
     assert!(tokens(&replica).is_empty());
 }
 
 #[test]
-fn a_cluster_that_a_person_founded_hands_out_nothing() {
-    let mut replica = Replica::of_one();
-    replica.ok(SwitchFormat { to: 4 });
+fn manually_bootstrapped_cluster_issues_no_first_token() {
+    let mut replica = Replica::single_node();
+    replica.expect_ok(SwitchFormat { to: 4 });
     replica.by = Principal::Cluster;
-    for change in [another(70), Change::from(ClaimFirstToken)] {
-        assert!(matches!(replica.no(change), Reject::WrongState(_)));
+    for change in [replace_first_token(70), Change::from(ClaimFirstToken)] {
+        assert!(matches!(replica.expect_rejection(change), Reject::WrongState(_)));
     }
     assert_eq!(tokens(&replica).len(), 1);
 }

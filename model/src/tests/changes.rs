@@ -5,21 +5,22 @@ use model_types::{
     Namespace, NodeId, Purpose, Revision, Span, Time, TokenId, TokenRole, Version,
 };
 use trust::{
-    AdmissionGrant, GrantStatement, KitStatement, Operators, Signature, Statement, decode, encode,
+    AdmissionGrant, GrantStatement, KitStatement, MemberStatement, Operators, Signature, decode,
+    encode,
 };
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    AcknowledgeEpoch, AdmitGranted, Application, ApplyToJoin, ApproveJoin, Authority,
-    CancelKeyDestruction, Change, Command, CreateJoinToken, CreateKey, CreateToken, DisableKey,
-    EnableKey, GrantJoins, Idempotency, Initialise, Kit, Member, NewEpoch, PinKit, Principal,
-    ProposeEpoch, ProposeEscrowedEpoch, RequestJoin, RotateKey, ScheduleKeyDestruction, Standing,
-    Target, Token, Traits, Wrapped,
+    AcknowledgeEpoch, AdmitGranted, ApplyToJoin, ApproveJoin, Authority, CancelKeyDestruction,
+    Change, Command, CreateJoinToken, CreateKey, CreateToken, DisableKey, EnableKey, GrantJoins,
+    Idempotency, Initialise, JoinApplication, KeyChangeTarget, KeyTraits, Kit, Member,
+    MembershipState, NewEpoch, PinKit, Principal, ProposeEpoch, ProposeEscrowedEpoch, RequestJoin,
+    RotateKey, ScheduleKeyDestruction, Token, WrappedMaterial,
 };
 
 /// The time at which every test starts.
-pub(super) const BEGIN: Time = Time(1_700_000_000_000);
+pub(super) const START_TIME: Time = Time(1_700_000_000_000);
 pub(super) const MINUTE: Span = Span(60_000);
 pub(super) const HOUR: Span = Span::from_hours(1);
 pub(super) const DAY: Span = Span::from_hours(24);
@@ -31,7 +32,7 @@ pub(super) const V2: Version = Version(2);
 
 /// The prefix of all wrapped test keys, so that tests can detect key material in records where it
 /// does not belong.
-pub(super) const MARK: &[u8] = b"WRAPPED!";
+pub(super) const WRAPPED_PREFIX: &[u8] = b"WRAPPED!";
 
 pub(super) fn id(number: u64) -> [u8; 16] {
     let mut id = [0xa5; 16];
@@ -49,19 +50,19 @@ pub(super) fn label(text: &str) -> Label {
 
 /// Returns a free-form legacy principal, which state formats 1 to 3 accept.
 pub(super) fn alice() -> Principal {
-    Principal::Recorded("token:alice".into())
+    Principal::Unrecognized("token:alice".into())
 }
 
-pub(super) fn wrapped(epoch: u32) -> Wrapped {
-    Wrapped { epoch: Epoch(epoch), blob: [MARK, &[7; 92]].concat() }
+pub(super) fn wrapped(epoch: u32) -> WrappedMaterial {
+    WrappedMaterial { epoch: Epoch(epoch), blob: [WRAPPED_PREFIX, &[7; 92]].concat() }
 }
 
-pub(super) fn target(name: &str) -> Target {
-    Target { namespace: Namespace::default(), name: key_name(name), revision: None }
+pub(super) fn target(name: &str) -> KeyChangeTarget {
+    KeyChangeTarget { namespace: Namespace::default(), name: key_name(name), revision: None }
 }
 
-pub(super) fn at_revision(name: &str, revision: Revision) -> Target {
-    Target { revision: Some(revision), ..target(name) }
+pub(super) fn at_revision(name: &str, revision: Revision) -> KeyChangeTarget {
+    KeyChangeTarget { revision: Some(revision), ..target(name) }
 }
 
 /// Builds a default AES key whose id is derived from its name.
@@ -76,7 +77,7 @@ pub(super) fn new_key(name: &str) -> CreateKey {
         description: String::new(),
         labels: BTreeMap::new(),
         rotation_period: None,
-        traits: Traits::default(),
+        traits: KeyTraits::default(),
         deletion_protection: false,
         wrapped: wrapped(1),
     }
@@ -140,7 +141,7 @@ pub(super) fn initialise() -> Initialise {
             peer_address: "127.0.0.1:8444".into(),
             zone: Some("a".into()),
             role: MemberRole::Voter,
-            standing: Standing::Admitted,
+            standing: MembershipState::Admitted,
             joined_at: Time::default(),
         },
         epoch: new_epoch(1, &[N1]),
@@ -154,7 +155,7 @@ pub(super) fn initialise() -> Initialise {
                 TokenRole::Auditor,
                 TokenRole::Operator,
             ]),
-            created_at: BEGIN,
+            created_at: START_TIME,
             expires_at: None,
         },
         authority: Authority { certificate_pem: "PEM".into(), key: key_name("ca") },
@@ -177,14 +178,14 @@ pub(super) fn public_keys(number: u64) -> (Vec<u8>, Vec<u8>) {
     (vec![byte; 422], vec![byte; 91])
 }
 
-pub(super) fn statement(number: u64) -> Statement {
+pub(super) fn statement(number: u64) -> MemberStatement {
     let (enrolment, identity) = public_keys(number);
     let (lineage, node, name) = (Lineage(id(2)), NodeId(number), format!("n{number}"));
-    Statement { lineage, node, name, enrolment, identity }
+    MemberStatement { lineage, node, name, enrolment, identity }
 }
 
 /// The fields of a `RequestJoin` change that tests can override.
-pub(super) struct Ask {
+pub(super) struct JoinOptions {
     pub(super) digest: [u8; 32],
     pub(super) name: String,
     pub(super) enrolment: Vec<u8>,
@@ -192,13 +193,18 @@ pub(super) struct Ask {
     pub(super) zone: Option<String>,
 }
 
-pub(super) fn ask(token: u64, number: u64, with: impl FnOnce(&mut Ask)) -> Change {
+pub(super) fn request_join(token: u64, number: u64, with: impl FnOnce(&mut JoinOptions)) -> Change {
     let (enrolment, identity) = public_keys(number);
     let digest = [u8::try_from(token).unwrap(); 32];
-    let mut ask =
-        Ask { digest, name: format!("n{number}"), enrolment, identity, zone: Some("a".into()) };
-    with(&mut ask);
-    let Ask { digest, name, enrolment, identity, zone } = ask;
+    let mut options = JoinOptions {
+        digest,
+        name: format!("n{number}"),
+        enrolment,
+        identity,
+        zone: Some("a".into()),
+    };
+    with(&mut options);
+    let JoinOptions { digest, name, enrolment, identity, zone } = options;
     Change::from(RequestJoin {
         token: TokenId(id(token)),
         digest,
@@ -211,7 +217,7 @@ pub(super) fn ask(token: u64, number: u64, with: impl FnOnce(&mut Ask)) -> Chang
     })
 }
 
-pub(super) fn approve(statement: &Statement) -> Change {
+pub(super) fn approve(statement: &MemberStatement) -> Change {
     let (node, signatures) = (statement.node, vec![signature()]);
     Change::from(ApproveJoin { node, statement: statement.to_bytes(), signatures })
 }
@@ -220,10 +226,10 @@ pub(super) fn approve(statement: &Statement) -> Change {
 pub(super) fn apply_to_join(
     token: u64,
     number: u64,
-    with: impl FnOnce(&mut Application),
+    with: impl FnOnce(&mut JoinApplication),
 ) -> Change {
     let (enrolment, identity) = public_keys(number);
-    let mut asked = Application {
+    let mut request = JoinApplication {
         token: TokenId(id(token)),
         digest: [u8::try_from(token).unwrap(); 32],
         name: format!("n{number}"),
@@ -235,8 +241,8 @@ pub(super) fn apply_to_join(
         replaces: None,
         proved_to: N1,
     };
-    with(&mut asked);
-    Change::from(ApplyToJoin(asked))
+    with(&mut request);
+    Change::from(ApplyToJoin(request))
 }
 
 /// Builds an admission grant whose limits match the default [`join_token`].
@@ -250,20 +256,20 @@ pub(super) fn grant(token: u64, with: impl FnOnce(&mut GrantStatement)) -> Chang
         zone: None,
         role: MemberRole::Voter,
         uses: 9,
-        expires_at: BEGIN.plus(Span::from_hours(24 * 7)),
+        expires_at: START_TIME.plus(Span::from_hours(24 * 7)),
     };
     with(&mut statement);
     let grant = AdmissionGrant { statement: statement.to_bytes(), signatures: vec![signature()] };
     Change::from(GrantJoins { token: TokenId(id(token)), grant })
 }
 
-pub(super) fn admit_granted(statement: &Statement) -> Change {
+pub(super) fn admit_granted(statement: &MemberStatement) -> Change {
     let (node, signatures) = (statement.node, vec![signature()]);
     Change::from(AdmitGranted { node, statement: statement.to_bytes(), signatures })
 }
 
 /// The fields of a `CreateJoinToken` change that tests can override.
-pub(super) struct Invitation {
+pub(super) struct JoinTokenOptions {
     pub(super) name: Option<String>,
     pub(super) name_pattern: Option<String>,
     pub(super) zone: Option<String>,
@@ -271,11 +277,11 @@ pub(super) struct Invitation {
     pub(super) ttl: Span,
 }
 
-pub(super) fn join_token(number: u64, with: impl FnOnce(&mut Invitation)) -> Change {
-    let mut invitation =
-        Invitation { name: None, name_pattern: None, zone: None, uses: 9, ttl: DAY };
-    with(&mut invitation);
-    let Invitation { name, name_pattern, zone, uses, ttl } = invitation;
+pub(super) fn join_token(number: u64, with: impl FnOnce(&mut JoinTokenOptions)) -> Change {
+    let mut options =
+        JoinTokenOptions { name: None, name_pattern: None, zone: None, uses: 9, ttl: DAY };
+    with(&mut options);
+    let JoinTokenOptions { name, name_pattern, zone, uses, ttl } = options;
     let digest = [u8::try_from(number).unwrap(); 32];
     let (id, role) = (TokenId(id(number)), MemberRole::Voter);
     Change::from(CreateJoinToken { id, digest, name, name_pattern, zone, role, uses, ttl })
@@ -315,12 +321,12 @@ pub(super) fn token(number: u64) -> Change {
     })
 }
 
-pub(super) fn named(key: &str, fingerprint: u8) -> Idempotency {
+pub(super) fn idempotency_key(key: &str, fingerprint: u8) -> Idempotency {
     let namespace = Namespace::default();
     Idempotency { namespace, key: key.into(), fingerprint: [fingerprint; 32] }
 }
 
 /// Encodes and decodes a command, as replication through the Raft log does.
-pub(super) fn through_the_log(command: &Command) -> Command {
+pub(super) fn round_trip(command: &Command) -> Command {
     decode(&encode(command)).expect("it decodes")
 }

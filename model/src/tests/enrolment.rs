@@ -1,130 +1,133 @@
 //! Tests of node replacement and of admission by grant.
 
 use model_types::{NodeId, TokenId};
-use trust::Statement;
+use trust::MemberStatement;
 
 use super::changes::*;
 use super::replica::*;
 use crate::{
-    Application, Change, GrantJoins, JoinChange, RevokeJoinToken, SetStanding, Standing,
+    Change, GrantJoins, JoinApplication, JoinChange, MembershipState, RevokeJoinToken, SetStanding,
     SwitchFormat, view,
 };
 
 const N4: NodeId = NodeId(4);
 const N5: NodeId = NodeId(5);
 
-fn of_format_3() -> Replica {
-    let mut replica = Replica::of_three();
-    replica.ok(SwitchFormat { to: 3 });
+fn replica_at_format_3() -> Replica {
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(SwitchFormat { to: 3 });
     replica
 }
 
 /// Builds a join request to replace node 3, using the HSM keys of test node `number`.
-fn in_place_of_3(number: u64) -> Change {
-    apply_to_join(1, number, |asked| {
-        asked.name = "n3".into();
-        asked.replaces = Some(N3);
+fn replace_node_3(number: u64) -> Change {
+    apply_to_join(1, number, |request| {
+        request.name = "n3".into();
+        request.replaces = Some(N3);
     })
 }
 
-fn named(node: NodeId, slot: u64, name: &str) -> Statement {
-    Statement { node, name: name.into(), ..statement(slot) }
+fn named(node: NodeId, slot: u64, name: &str) -> MemberStatement {
+    MemberStatement { node, name: name.into(), ..statement(slot) }
 }
 
-fn standing(replica: &Replica, node: NodeId) -> Option<Standing> {
+fn standing(replica: &Replica, node: NodeId) -> Option<MembershipState> {
     view::member(&replica.records, node).unwrap().map(|member| member.standing)
 }
 
 #[test]
-fn one_goes_as_the_other_comes() {
-    let mut replica = of_format_3();
+fn replacement_is_atomic() {
+    let mut replica = replica_at_format_3();
     // The replacement node has new HSM keys, because the old HSM was destroyed.
-    replica.story([
-        (apply_to_join(1, 9, |asked| asked.name = "n3".into()), "the node n3 exists already"),
-        (in_place_of_3(9), "node 4 AwaitingApproval"),
-        (in_place_of_3(9), "node 4 AwaitingApproval"),
+    replica.assert_results([
+        (apply_to_join(1, 9, |request| request.name = "n3".into()), "the node n3 exists already"),
+        (replace_node_3(9), "node 4 AwaitingApproval"),
+        (replace_node_3(9), "node 4 AwaitingApproval"),
     ]);
     let enrolment = view::enrolment(&replica.records, N4).unwrap().unwrap();
     assert_eq!((enrolment.replaces, enrolment.proved_to), (Some(N3), N1));
     assert_eq!(
         standing(&replica, N3),
-        Some(Standing::Admitted),
+        Some(MembershipState::Admitted),
         "a pending request removes no member"
     );
-    replica.story([(approve(&named(N4, 9, "n3")), "node 4 Admitted")]);
-    assert_eq!(standing(&replica, N3), Some(Standing::Removed));
-    assert_eq!(standing(&replica, N4), Some(Standing::Admitted));
+    replica.assert_results([(approve(&named(N4, 9, "n3")), "node 4 Admitted")]);
+    assert_eq!(standing(&replica, N3), Some(MembershipState::Removed));
+    assert_eq!(standing(&replica, N4), Some(MembershipState::Admitted));
 
     // The node loses its data volume twice but keeps its HSM. It gets a new id each time.
     let again = |replaced| {
-        apply_to_join(1, 9, move |asked| {
-            asked.name = "n3".into();
-            asked.replaces = Some(replaced);
+        apply_to_join(1, 9, move |request| {
+            request.name = "n3".into();
+            request.replaces = Some(replaced);
         })
     };
-    replica.story([
+    replica.assert_results([
         (again(N4), "node 5 AwaitingApproval"),
         (approve(&named(N5, 9, "n3")), "node 5 Admitted"),
         (again(N4), "node 5 Approved"),
         (again(N5), "node 6 AwaitingApproval"),
     ]);
-    assert_eq!(standing(&replica, N4), Some(Standing::Removed));
+    assert_eq!(standing(&replica, N4), Some(MembershipState::Removed));
 }
 
 #[test]
 fn only_a_member_of_the_same_name_is_replaced() {
-    let mut replica = of_format_3();
+    let mut replica = replica_at_format_3();
     let replacing = |node: u64, name: &'static str| {
-        apply_to_join(1, 9, move |asked: &mut Application| {
-            asked.name = name.into();
-            asked.replaces = Some(NodeId(node));
+        apply_to_join(1, 9, move |request: &mut JoinApplication| {
+            request.name = name.into();
+            request.replaces = Some(NodeId(node));
         })
     };
-    replica.story([
+    replica.assert_results([
         (replacing(7, "n7"), "node 7 does not exist"),
         (replacing(3, "other"), "the state does not allow that: node 3 is n3, not other"),
         (replacing(3, "n2"), "the state does not allow that: node 3 is n3, not n2"),
         (
-            apply_to_join(1, 2, |asked| {
-                asked.name = "n3".into();
-                asked.replaces = Some(N3);
+            apply_to_join(1, 2, |request| {
+                request.name = "n3".into();
+                request.replaces = Some(N3);
             }),
             "a node with these public keys exists already",
         ),
-        (Change::from(SetStanding { node: N3, standing: Standing::Removed }), "node 3 Removed"),
+        (
+            Change::from(SetStanding { node: N3, standing: MembershipState::Removed }),
+            "node 3 Removed",
+        ),
         (replacing(3, "n3"), "node 3 does not exist"),
     ]);
 }
 
 #[test]
 fn the_last_voter_is_not_replaced() {
-    let mut replica = Replica::of_one();
-    replica.ok(SwitchFormat { to: 3 });
-    replica.ok(join_token(1, |_| {}));
-    let asked = apply_to_join(1, 9, |asked| {
-        asked.name = "n1".into();
-        asked.replaces = Some(N1);
+    let mut replica = Replica::single_node();
+    replica.expect_ok(SwitchFormat { to: 3 });
+    replica.expect_ok(join_token(1, |_| {}));
+    let request = apply_to_join(1, 9, |request| {
+        request.name = "n1".into();
+        request.replaces = Some(N1);
     });
-    replica.story([
-        (asked, "node 2 AwaitingApproval"),
+    replica.assert_results([
+        (request, "node 2 AwaitingApproval"),
         (
             approve(&named(N2, 9, "n1")),
             "the state does not allow that: node 1 is the last voter: let another one join first",
         ),
     ]);
-    assert_eq!(standing(&replica, N1), Some(Standing::Admitted));
+    assert_eq!(standing(&replica, N1), Some(MembershipState::Admitted));
     assert_eq!(standing(&replica, N2), None);
 }
 
 #[test]
-fn whoever_asks_for_a_name_last_waits() {
-    let mut replica = of_format_3();
-    let name = |asked: &mut Application| asked.name = "new".into();
-    replica.story([
+fn latest_request_for_a_name_replaces_earlier_ones() {
+    let mut replica = replica_at_format_3();
+    let name = |request: &mut JoinApplication| request.name = "new".into();
+    replica.assert_results([
         (apply_to_join(1, 8, name), "node 4 AwaitingApproval"),
         (apply_to_join(1, 9, name), "node 5 AwaitingApproval"),
         (approve(&named(N4, 8, "new")), "the join of node 4 does not exist"),
-        (apply_to_join(1, 9, |asked| asked.name = "newer".into()), "node 5 AwaitingApproval"),
+        (apply_to_join(1, 9, |request| request.name = "newer".into()), "node 5 AwaitingApproval"),
         (approve(&named(N5, 9, "new")), "node 5 Admitted"),
         (apply_to_join(1, 8, name), "the node new exists already"),
     ]);
@@ -132,8 +135,8 @@ fn whoever_asks_for_a_name_last_waits() {
 
 #[test]
 fn a_grant_has_the_bounds_of_its_token() {
-    let mut replica = of_format_3();
-    replica.ok(join_token(50, |token| token.name_pattern = Some("kms-*".into())));
+    let mut replica = replica_at_format_3();
+    replica.expect_ok(join_token(50, |token| token.name_pattern = Some("kms-*".into())));
     let fitting = |uses| {
         grant(50, move |grant| {
             grant.name_pattern = Some("kms-*".into());
@@ -146,7 +149,7 @@ fn a_grant_has_the_bounds_of_its_token() {
         let Change::Join(JoinChange::GrantJoins(it)) = change else { return change };
         Change::from(GrantJoins { token: TokenId(id(1)), grant: it.grant })
     };
-    replica.story([
+    replica.assert_results([
         (grant(51, |_| {}), "the join token a5a5a5a5a5a5a5a50000000000000033 does not exist"),
         (grant(50, |_| {}), differs),
         (fitting(8), differs),
@@ -160,11 +163,12 @@ fn a_grant_has_the_bounds_of_its_token() {
 
 #[test]
 fn a_grant_admits_within_its_bounds() {
-    let mut replica = of_format_3();
-    replica.ok(join_token(50, |token| token.uses = 2));
-    replica.ok(grant(50, |grant| (grant.uses, grant.expires_at) = (2, BEGIN.plus(HOUR))));
+    let mut replica = replica_at_format_3();
+    replica.expect_ok(join_token(50, |token| token.uses = 2));
+    replica
+        .expect_ok(grant(50, |grant| (grant.uses, grant.expires_at) = (2, START_TIME.plus(HOUR))));
     let refused = "the join token is unknown, expired, used up or not for this node";
-    replica.story([
+    replica.assert_results([
         (admit_granted(&statement(4)), "the join of node 4 does not exist"),
         (apply_to_join(50, 4, |_| {}), "node 4 AwaitingApproval"),
         (admit_granted(&statement(5)), "the join of node 5 does not exist"),
@@ -174,19 +178,19 @@ fn a_grant_admits_within_its_bounds() {
         (apply_to_join(1, 6, |_| {}), "node 6 AwaitingApproval"),
         (admit_granted(&statement(6)), refused),
     ]);
-    replica.pass(HOUR);
-    replica.story([
+    replica.advance_time(HOUR);
+    replica.assert_results([
         (admit_granted(&statement(5)), refused),
         (approve(&statement(5)), "node 5 Admitted"),
     ]);
 }
 
 #[test]
-fn a_revoked_token_lets_nobody_in() {
-    let mut replica = of_format_3();
+fn revoked_join_token_admits_no_node() {
+    let mut replica = replica_at_format_3();
     let refused = "the join token is unknown, expired, used up or not for this node";
     let revoke = || Change::from(RevokeJoinToken { id: TokenId(id(50)) });
-    replica.story([
+    replica.assert_results([
         (join_token(50, |_| {}), "join token for 9"),
         (grant(50, |_| {}), "done"),
         (apply_to_join(50, 4, |_| {}), "node 4 AwaitingApproval"),
@@ -198,11 +202,11 @@ fn a_revoked_token_lets_nobody_in() {
 }
 
 #[test]
-fn before_format_3_nobody_takes_a_place() {
-    let mut replica = Replica::of_three();
-    replica.ok(SwitchFormat { to: 2 });
-    replica.story([
-        (in_place_of_3(9), "that needs format 3 of the state, which is at format 2"),
+fn replacement_requires_format_3() {
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(SwitchFormat { to: 2 });
+    replica.assert_results([
+        (replace_node_3(9), "that needs format 3 of the state, which is at format 2"),
         (grant(1, |_| {}), "that needs format 3 of the state, which is at format 2"),
     ]);
 }

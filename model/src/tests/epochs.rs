@@ -6,8 +6,8 @@ use super::changes::*;
 use super::replica::*;
 use crate::EpochState::{Abandoned, Active, Distributing, Draining};
 use crate::{
-    Change, ForgetEpoch, Receipt, RetireEpoch, Rewrap, RewrappedVersion, SetStanding, Standing,
-    view,
+    Change, ForgetEpoch, MembershipState, Receipt, RetireEpoch, Rewrap, RewrappedVersion,
+    SetStanding, view,
 };
 
 const ALL: [NodeId; 3] = [N1, N2, N3];
@@ -33,8 +33,8 @@ fn create_under(name: &str, epoch: u32) -> Change {
 
 #[test]
 fn a_kek_is_replaced_without_leaving_a_blob_behind() {
-    let mut replica = Replica::of_three();
-    replica.story([
+    let mut replica = Replica::three_nodes();
+    replica.assert_results([
         (create("k", |_| {}), "enabled, v1"),
         (rotate("k", 1), "enabled, v2"),
         (propose(3, &ALL), "the state does not allow that: expected epoch 2, got 3"),
@@ -53,7 +53,7 @@ fn a_kek_is_replaced_without_leaving_a_blob_behind() {
     ]);
     assert_eq!(replica.epoch_state(1), Draining);
     let (key, version) = (replica.key("k"), replica.version("k", V1));
-    replica.story([
+    replica.assert_results([
         (create("l", |_| {}), "the active epoch is 2"),
         (rotate("k", 2), "the active epoch is 2"),
         (acknowledge(2, N3), "epoch 2 Active"),
@@ -71,7 +71,7 @@ fn a_kek_is_replaced_without_leaving_a_blob_behind() {
     assert_eq!(rewrapped.wrapped.as_ref().map(|wrapped| wrapped.epoch), Some(Epoch(2)));
     // The CA's private key must also be re-wrapped before the old epoch can retire.
     let authority = RewrappedVersion { key: new_key("ca").id, version: V1, wrapped: wrapped(2) };
-    replica.story([
+    replica.assert_results([
         (Change::from(Rewrap { from: Epoch(1), items: vec![authority] }), "rewrapped 1"),
         (retire(1), "epoch 1 Retired"),
         (retire(1), "epoch 1 Retired"),
@@ -91,22 +91,26 @@ fn a_kek_is_replaced_without_leaving_a_blob_behind() {
 
 #[test]
 fn a_destroyed_version_leaves_its_epoch() {
-    let mut replica = Replica::of_three();
-    replica.ok(create("k", |_| {}));
-    assert_eq!(view::count_under(&replica.records, Epoch(1)).unwrap(), 2);
-    replica.ok(schedule_destruction("k", None));
-    replica.ok(propose(2, &ALL));
-    replica.ok(acknowledge(2, N1));
-    replica.ok(acknowledge(2, N2));
-    replica.pass(DAY);
-    assert_eq!(view::count_under(&replica.records, Epoch(1)).unwrap(), 1);
-    assert_eq!(text(&replica.tell(rewrap(1, 2, &[1]))), "rewrapped 0", "there is nothing to wrap");
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(create("k", |_| {}));
+    assert_eq!(view::count_under_epoch(&replica.records, Epoch(1)).unwrap(), 2);
+    replica.expect_ok(schedule_destruction("k", None));
+    replica.expect_ok(propose(2, &ALL));
+    replica.expect_ok(acknowledge(2, N1));
+    replica.expect_ok(acknowledge(2, N2));
+    replica.advance_time(DAY);
+    assert_eq!(view::count_under_epoch(&replica.records, Epoch(1)).unwrap(), 1);
+    assert_eq!(
+        summarize(&replica.submit(rewrap(1, 2, &[1]))),
+        "rewrapped 0",
+        "there is nothing to wrap"
+    );
 }
 
 #[test]
 fn a_newer_proposal_abandons_one_that_was_not_activated() {
-    let mut replica = Replica::of_three();
-    replica.story([
+    let mut replica = Replica::three_nodes();
+    replica.assert_results([
         (propose(2, &ALL), "epoch 2 Distributing"),
         (acknowledge(2, N1), "epoch 2 Distributing"),
         (propose(3, &[N1, N2]), "epoch 3 Distributing"),
@@ -124,28 +128,32 @@ fn a_newer_proposal_abandons_one_that_was_not_activated() {
     ]);
     let states = [1, 2, 3, 4].map(|epoch| replica.epoch_state(epoch));
     assert_eq!(states, [Draining, Abandoned, Draining, Active], "two may drain at once");
-    assert_eq!(text(&replica.tell(retire(3))), "epoch 3 Retired", "nothing came to be under it");
+    assert_eq!(
+        summarize(&replica.submit(retire(3))),
+        "epoch 3 Retired",
+        "nothing came to be under it"
+    );
 }
 
 #[test]
 fn only_voters_activate() {
-    let mut replica = Replica::of_three();
-    replica.ok(SetStanding { node: N3, standing: Standing::Removed });
-    replica.ok(propose(2, &ALL));
-    replica.ok(acknowledge(2, N3));
-    replica.ok(acknowledge(2, N1));
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(SetStanding { node: N3, standing: MembershipState::Removed });
+    replica.expect_ok(propose(2, &ALL));
+    replica.expect_ok(acknowledge(2, N3));
+    replica.expect_ok(acknowledge(2, N1));
     assert_eq!(replica.epoch_state(2), Distributing, "one of two voters is no majority");
-    replica.ok(acknowledge(2, N2));
+    replica.expect_ok(acknowledge(2, N2));
     assert_eq!(replica.epoch_state(2), Active);
 }
 
 #[test]
-fn a_receipt_bears_no_share() {
-    let mut replica = Replica::of_three();
+fn receipts_contain_no_kek_shares() {
+    let mut replica = Replica::three_nodes();
     for change in [propose(2, &ALL), acknowledge(2, N1), acknowledge(2, N2)] {
-        let Receipt::Epoch(epoch) = replica.ok(change) else { panic!("not an epoch") };
+        let Receipt::Epoch(epoch) = replica.expect_ok(change) else { panic!("not an epoch") };
         assert!(epoch.shares.is_empty());
     }
-    let held = view::epoch(&replica.records, Epoch(2)).unwrap().unwrap();
-    assert_eq!(held.shares.len(), 3, "the state keeps them");
+    let stored = view::epoch(&replica.records, Epoch(2)).unwrap().unwrap();
+    assert_eq!(stored.shares.len(), 3, "the state keeps them");
 }

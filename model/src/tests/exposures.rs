@@ -5,9 +5,9 @@ use model_types::{Epoch, NodeId, Span, Time, Version};
 use super::changes::*;
 use super::replica::*;
 use crate::{
-    Change, EvictLost, KekPolicy, KekPolicyPatch, NextVersion, PatchKekPolicy, Receipt,
-    RetireEpoch, Rewrap, RewrappedVersion, RotateExposed, ScheduleVersionDestruction, SetStanding,
-    SettingsPatch, Standing, SwitchFormat, view,
+    Change, EvictLost, KekPolicy, KekPolicyPatch, MembershipState, NextVersion, PatchKekPolicy,
+    Receipt, RetireEpoch, Rewrap, RewrappedVersion, RotateExposed, ScheduleVersionDestruction,
+    SetStanding, SettingsPatch, SwitchFormat, view,
 };
 
 fn evict(node: NodeId) -> Change {
@@ -30,9 +30,9 @@ fn patch(kek: KekPolicyPatch) -> Change {
     Change::from(PatchKekPolicy { settings: SettingsPatch::default(), kek })
 }
 
-fn of_three() -> Replica {
-    let mut replica = Replica::of_three();
-    replica.ok(SwitchFormat { to: 3 });
+fn replica_at_format_3() -> Replica {
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(SwitchFormat { to: 3 });
     replica
 }
 
@@ -44,8 +44,8 @@ impl Replica {
 
     fn exposed_at(&self, name: &str, version: Version) -> Option<Time> {
         let exposures = view::exposures(&self.records).unwrap();
-        let held = self.version(name, version);
-        view::exposed_at(&self.records, &exposures, self.key(name).id, &held).unwrap()
+        let stored = self.version(name, version);
+        view::exposed_at(&self.records, &exposures, self.key(name).id, &stored).unwrap()
     }
 
     fn wraps(&self, epoch: u32) -> u64 {
@@ -54,19 +54,19 @@ impl Replica {
 }
 
 #[test]
-fn what_a_lost_slot_could_open_is_known_until_it_is_destroyed() {
-    let mut replica = of_three();
-    replica.ok(create("k", |_| {}));
-    replica.ok(create("l", |_| {}));
-    assert_eq!(text(&replica.tell(evict(N3))), "node 3 Removed");
+fn versions_stay_exposed_until_destroyed() {
+    let mut replica = replica_at_format_3();
+    replica.expect_ok(create("k", |_| {}));
+    replica.expect_ok(create("l", |_| {}));
+    assert_eq!(summarize(&replica.submit(evict(N3))), "node 3 Removed");
     let lost_at = view::now(&replica.records).unwrap();
     assert_eq!(replica.exposed(), 3, "the CA's key counts");
     replica.now = replica.now.plus(MINUTE);
-    assert_eq!(text(&replica.tell(evict(N3))), "node 3 Removed", "said twice");
+    assert_eq!(summarize(&replica.submit(evict(N3))), "node 3 Removed", "said twice");
     let known = view::exposures(&replica.records).unwrap();
     assert_eq!((known[0].at, known[0].epochs.clone()), (lost_at, [Epoch(1)].into()));
 
-    replica.story([
+    replica.assert_results([
         (
             rotate_exposed(Some("k"), 1, 1),
             "the state does not allow that: KEK epoch 1 is in the lost HSM: the KEK must be rotated first",
@@ -98,93 +98,93 @@ fn what_a_lost_slot_could_open_is_known_until_it_is_destroyed() {
     assert_eq!(replica.exposed_at("new", V1), None, "made since");
 
     // Another KEK rotation does not end a version's exposure. Only destroying the version does.
-    replica.ok(propose(3, &[N1, N2]));
-    replica.ok(acknowledge(3, N1));
-    replica.ok(acknowledge(3, N2));
-    replica.ok(rewrap("k", 2, 3, V1));
+    replica.expect_ok(propose(3, &[N1, N2]));
+    replica.expect_ok(acknowledge(3, N1));
+    replica.expect_ok(acknowledge(3, N2));
+    replica.expect_ok(rewrap("k", 2, 3, V1));
     assert_eq!(replica.exposed(), 3);
     let (target, version) = (target("k"), V1);
-    replica.ok(ScheduleVersionDestruction { target, version, after: None });
+    replica.expect_ok(ScheduleVersionDestruction { target, version, after: None });
     assert_eq!(replica.exposed_at("k", V1), Some(lost_at), "it is there still");
-    replica.pass(DAY);
+    replica.advance_time(DAY);
     assert_eq!(replica.exposed(), 2);
-    replica.ok(schedule_destruction("l", None));
-    replica.pass(DAY);
+    replica.expect_ok(schedule_destruction("l", None));
+    replica.advance_time(DAY);
     assert_eq!(replica.exposed(), 1, "the CA's key is left");
 }
 
 #[test]
-fn a_slot_of_a_node_that_left_long_ago_exposes_all_there_is() {
-    let mut replica = of_three();
-    replica.ok(SetStanding { node: N3, standing: Standing::Removed });
-    replica.ok(propose(2, &[N1, N2]));
-    replica.ok(acknowledge(2, N1));
-    replica.ok(acknowledge(2, N2));
-    replica.ok(rewrap("ca", 1, 2, V1));
-    replica.ok(create("k", |new| new.wrapped = wrapped(2)));
-    replica.ok(evict(N3));
+fn lost_hsm_of_removed_node_exposes_all_versions() {
+    let mut replica = replica_at_format_3();
+    replica.expect_ok(SetStanding { node: N3, standing: MembershipState::Removed });
+    replica.expect_ok(propose(2, &[N1, N2]));
+    replica.expect_ok(acknowledge(2, N1));
+    replica.expect_ok(acknowledge(2, N2));
+    replica.expect_ok(rewrap("ca", 1, 2, V1));
+    replica.expect_ok(create("k", |new| new.wrapped = wrapped(2)));
+    replica.expect_ok(evict(N3));
     assert_eq!(replica.exposed(), 2, "the KEKs of a removed node are unknown");
 }
 
 #[test]
-fn two_lost_slots_are_told_apart() {
-    let mut replica = of_three();
-    replica.ok(create("k", |_| {}));
-    replica.ok(evict(N3));
-    replica.ok(propose(2, &[N1, N2]));
-    replica.ok(acknowledge(2, N1));
-    replica.ok(acknowledge(2, N2));
-    replica.ok(rewrap("k", 1, 2, V1));
+fn lost_hsms_are_tracked_separately() {
+    let mut replica = replica_at_format_3();
+    replica.expect_ok(create("k", |_| {}));
+    replica.expect_ok(evict(N3));
+    replica.expect_ok(propose(2, &[N1, N2]));
+    replica.expect_ok(acknowledge(2, N1));
+    replica.expect_ok(acknowledge(2, N2));
+    replica.expect_ok(rewrap("k", 1, 2, V1));
     replica.now = replica.now.plus(MINUTE);
-    replica.ok(evict(N2));
+    replica.expect_ok(evict(N2));
     let counts = |replica: &Replica| -> Vec<u64> {
         let exposures = view::exposures(&replica.records).unwrap();
         exposures.iter().map(|e| view::count_exposed(&replica.records, e).unwrap()).collect()
     };
     assert_eq!(counts(&replica), [2, 2], "by node: both opened the key and the CA's");
-    assert_eq!(replica.exposed_at("k", V1), Some(BEGIN), "the first of them counts");
+    assert_eq!(replica.exposed_at("k", V1), Some(START_TIME), "the first of them counts");
     assert_eq!(
-        replica.no(evict(N1)).to_string(),
+        replica.expect_rejection(evict(N1)).to_string(),
         "the state does not allow that: node 1 is the last voter: let another one join first"
     );
-    assert_eq!(replica.no(evict(NodeId(9))).to_string(), "node 9 does not exist");
+    assert_eq!(replica.expect_rejection(evict(NodeId(9))).to_string(), "node 9 does not exist");
 }
 
 #[test]
-fn every_blob_that_is_taken_in_is_counted() {
-    let mut replica = Replica::of_three();
-    replica.ok(create("k", |_| {}));
+fn every_stored_wrap_is_counted() {
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(create("k", |_| {}));
     assert_eq!(replica.wraps(1), 0, "the formats before do not count");
-    replica.ok(SwitchFormat { to: 3 });
+    replica.expect_ok(SwitchFormat { to: 3 });
     assert_eq!(replica.wraps(1), 2, "what is under it was wrapped under it");
-    replica.ok(rotate("k", 1));
-    replica.ok(create("l", |_| {}));
-    replica.no(create("l", |_| {}));
+    replica.expect_ok(rotate("k", 1));
+    replica.expect_ok(create("l", |_| {}));
+    replica.expect_rejection(create("l", |_| {}));
     assert_eq!(replica.wraps(1), 4);
-    replica.ok(propose(2, &[N1, N2, N3]));
-    replica.ok(acknowledge(2, N1));
-    replica.ok(acknowledge(2, N2));
-    replica.ok(rewrap("k", 1, 2, V1));
-    replica.ok(rewrap("k", 1, 2, V1));
+    replica.expect_ok(propose(2, &[N1, N2, N3]));
+    replica.expect_ok(acknowledge(2, N1));
+    replica.expect_ok(acknowledge(2, N2));
+    replica.expect_ok(rewrap("k", 1, 2, V1));
+    replica.expect_ok(rewrap("k", 1, 2, V1));
     assert_eq!((replica.wraps(1), replica.wraps(2)), (4, 1), "what had moved on is not taken in");
     for (name, version) in [("k", V2), ("l", V1), ("ca", V1)] {
-        replica.ok(rewrap(name, 1, 2, version));
+        replica.expect_ok(rewrap(name, 1, 2, version));
     }
-    replica.ok(schedule_destruction("l", None));
-    replica.pass(DAY);
+    replica.expect_ok(schedule_destruction("l", None));
+    replica.advance_time(DAY);
     assert_eq!(replica.wraps(2), 4, "a destroyed version was wrapped nonetheless");
-    replica.ok(RetireEpoch { epoch: Epoch(1) });
+    replica.expect_ok(RetireEpoch { epoch: Epoch(1) });
     assert_eq!(replica.wraps(1), 0, "nothing more comes to it");
 }
 
 #[test]
 fn the_policy_of_the_kek_is_patched_within_bounds() {
-    let mut replica = of_three();
+    let mut replica = replica_at_format_3();
     assert_eq!(view::kek_policy(&replica.records).unwrap(), KekPolicy::default());
     let none = KekPolicyPatch::default;
     let period = |span| patch(KekPolicyPatch { rotation_period: Some(span), ..none() });
     let wraps = |wraps| patch(KekPolicyPatch { wraps_max: Some(wraps), ..none() });
-    replica.story([
+    replica.assert_results([
         (period(MINUTE), "`kek_rotation_period` must be from 3600s to 315360000s"),
         (wraps(99), "`kek_wraps_max` must be from 100 to 1073741824"),
         (wraps((1 << 30) + 1), "`kek_wraps_max` must be from 100 to 1073741824"),
@@ -199,6 +199,8 @@ fn the_policy_of_the_kek_is_patched_within_bounds() {
         settings,
         kek: KekPolicyPatch { rewrap_rate: Some(5), ..none() },
     });
-    let Receipt::KekPolicy(settings, policy, _) = replica.ok(both) else { panic!("not settings") };
+    let Receipt::KekPolicy(settings, policy, _) = replica.expect_ok(both) else {
+        panic!("not settings")
+    };
     assert_eq!((settings.min_destruction_after, policy.rewrap_rate), (HOUR, 5));
 }

@@ -6,8 +6,8 @@ use trust::{decode, encode};
 use super::changes::*;
 use super::replica::*;
 use crate::{
-    Broken, Change, DropKit, EvictLost, FORMAT, FORMAT_OLDEST, KekPolicyPatch, PatchKekPolicy,
-    Reject, RotateExposed, SettingsPatch, SwitchFormat, apply, view,
+    Change, DropKit, EvictLost, FORMAT, FORMAT_OLDEST, KekPolicyPatch, PatchKekPolicy, Reject,
+    RotateExposed, SettingsPatch, StateReadError, SwitchFormat, apply, view,
 };
 
 fn switch(to: u16) -> Change {
@@ -15,8 +15,8 @@ fn switch(to: u16) -> Change {
 }
 
 #[test]
-fn what_a_newer_format_brings_waits_for_it() {
-    let mut replica = Replica::of_three();
+fn changes_are_rejected_until_their_format_is_active() {
+    let mut replica = Replica::three_nodes();
     let gated = [
         kit(40, |_| {}),
         Change::from(DropKit { id: KitId(id(40)) }),
@@ -37,9 +37,9 @@ fn what_a_newer_format_brings_waits_for_it() {
         .chain(gated_by_3.clone().map(|change| (3, change)))
     {
         assert_eq!(change.format(), needed);
-        assert_eq!(replica.no(change), Reject::NeedsFormat { needed, current: 1 });
+        assert_eq!(replica.expect_rejection(change), Reject::NeedsFormat { needed, current: 1 });
     }
-    replica.story([
+    replica.assert_results([
         (
             switch(0),
             "the state does not allow that: format 1 is in force and cannot be downgraded to 0",
@@ -53,15 +53,15 @@ fn what_a_newer_format_brings_waits_for_it() {
         ),
     ]);
     for change in gated {
-        let outcome = replica.tell(change);
+        let outcome = replica.submit(change);
         assert!(!matches!(outcome, Err(Reject::NeedsFormat { .. })), "{outcome:?}");
     }
     for change in gated_by_3.clone() {
-        assert_eq!(replica.no(change), Reject::NeedsFormat { needed: 3, current: 2 });
+        assert_eq!(replica.expect_rejection(change), Reject::NeedsFormat { needed: 3, current: 2 });
     }
-    replica.ok(switch(3));
+    replica.expect_ok(switch(3));
     for change in gated_by_3 {
-        let outcome = replica.tell(change);
+        let outcome = replica.submit(change);
         assert!(!matches!(outcome, Err(Reject::NeedsFormat { .. })), "{outcome:?}");
     }
 }
@@ -70,19 +70,19 @@ fn what_a_newer_format_brings_waits_for_it() {
 /// destroy such a key.
 #[test]
 fn names_with_capitals_wait_for_format_4() {
-    let mut replica = Replica::of_three();
-    replica.ok(switch(3));
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(switch(3));
     let capitals = || create("Payments", |_| {});
-    assert_eq!(replica.no(capitals()), Reject::NeedsFormat { needed: 4, current: 3 });
-    replica.ok(create("payments", |_| {}));
-    assert_eq!(capitals().fits_format(4), Ok(()));
+    assert_eq!(replica.expect_rejection(capitals()), Reject::NeedsFormat { needed: 4, current: 3 });
+    replica.expect_ok(create("payments", |_| {}));
+    assert_eq!(capitals().check_format(4), Ok(()));
 }
 
 /// A new cluster starts in the oldest state format, so that every release replays its log
 /// identically.
 #[test]
 fn every_log_begins_at_the_oldest_format() {
-    let replica = Replica::of_one();
+    let replica = Replica::single_node();
     assert_eq!(view::cluster(&replica.records).unwrap().unwrap().format, FORMAT_OLDEST);
 }
 
@@ -90,19 +90,20 @@ fn every_log_begins_at_the_oldest_format() {
 /// diverge.
 #[test]
 fn a_replica_stops_at_a_format_that_it_does_not_know() {
-    let mut replica = Replica::of_one();
+    let mut replica = Replica::single_node();
     let command = replica.command(switch(FORMAT + 1));
-    let Broken(why) = apply(&replica.records, (1, replica.index + 1), &command).unwrap_err();
-    assert!(why.contains(&format!("reads up to format {FORMAT}")), "{why}");
-    assert!(replica.no(switch(0)).to_string().contains("cannot be downgraded"));
+    let StateReadError(message) =
+        apply(&replica.records, (1, replica.index + 1), &command).unwrap_err();
+    assert!(message.contains(&format!("reads up to format {FORMAT}")), "{message}");
+    assert!(replica.expect_rejection(switch(0)).to_string().contains("cannot be downgraded"));
 }
 
 /// Upgrading from state format 1 to 2 does not change how the cluster record is encoded.
 #[test]
-fn records_of_both_formats_are_one_encoding() {
-    let mut replica = Replica::of_three();
+fn format_upgrade_keeps_record_encoding() {
+    let mut replica = Replica::three_nodes();
     let before = replica.records.clone();
-    replica.ok(switch(2));
+    replica.expect_ok(switch(2));
     let changed: Vec<_> = replica
         .records
         .iter()

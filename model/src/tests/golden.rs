@@ -7,8 +7,8 @@
 
 use model_types::{Namespace, Revision, Time, TokenId};
 use trust::{
-    AdmissionGrant, GrantStatement, KitStatement, OperatorsLink, OperatorsStatement, Statement,
-    Undecodable, Voucher, decode, encode,
+    AdmissionGrant, GrantStatement, KitStatement, MemberStatement, OperatorsLink,
+    OperatorsStatement, RecordDecodeError, Voucher, decode, encode,
 };
 
 use std::fmt::Write as _;
@@ -18,25 +18,26 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::samples;
-use crate::machine::deduplication::{Answered, Memory};
-use crate::machine::expiry::Expiring;
+use crate::machine::deduplication::{IdempotencyRecord, StoredResult};
+use crate::machine::expiry::ExpiryEntry;
 use crate::{
-    Authority, CertificateNames, Change, Cluster, Command, Enrolment, Exposure, FormerAuthority,
-    Founding, Join, JoinChange, JoinToken, KekEpoch, KekPolicy, Key, KeyVersion, Kit, KitChange,
-    Member, MemberChange, NextAuthority, Outcome, Settings, Succession, Token, Wraps,
+    Authority, BootstrapRecord, CertificateNames, Change, Cluster, Command, Enrolment, Exposure,
+    FormerAuthority, Join, JoinChange, JoinToken, KekEpoch, KekPolicy, Key, KeyVersion, Kit,
+    KitChange, Member, MemberChange, NextAuthority, Outcome, Settings, Succession, Token,
+    WrapCounts,
 };
 
-type Again = fn(&[u8]) -> Result<Vec<u8>, Undecodable>;
+type Reencode = fn(&[u8]) -> Result<Vec<u8>, RecordDecodeError>;
 
 /// Decodes the bytes as a `T` and encodes the value again.
-fn again<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<Vec<u8>, Undecodable> {
+fn reencode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<Vec<u8>, RecordDecodeError> {
     decode::<T>(bytes).map(|value| encode(&value))
 }
 
 struct Sample {
     name: String,
     bytes: Vec<u8>,
-    again: Again,
+    reencode: Reencode,
 }
 
 fn records(replica: super::replica::Replica) -> Vec<Sample> {
@@ -44,76 +45,76 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
         .records
         .into_iter()
         .map(|(record, bytes)| Sample {
-            again: match record[0] {
-                1 => again::<Key>,
-                2 => again::<(Namespace, String)>,
-                3 => again::<KeyVersion>,
-                4 => again::<Token>,
-                5 | 62 | 63 => again::<TokenId>,
-                6 => again::<Member>,
-                7 => again::<KekEpoch>,
-                8 => again::<JoinToken>,
-                9 => again::<Join>,
-                10 => again::<Memory>,
-                11 => again::<Answered>,
-                12 => again::<Expiring>,
-                13 | 15 | 28 => again::<u64>,
-                14 | 16 | 27 => again::<()>,
-                17 => again::<Cluster>,
-                18 => again::<Settings>,
-                19 | 41 => again::<Time>,
-                20 => again::<Authority>,
-                21 => again::<Kit>,
-                22 | 52 | 70 => again::<Vec<u8>>,
-                23 => again::<Succession>,
-                24 => again::<Wraps>,
-                25 => again::<KekPolicy>,
-                26 => again::<Exposure>,
-                29 => again::<Enrolment>,
-                30 => again::<AdmissionGrant>,
-                31 => again::<NextAuthority>,
-                32 => again::<FormerAuthority>,
-                33 => again::<Revision>,
-                34 => again::<OperatorsLink>,
-                35 => again::<Founding>,
-                36 => again::<CertificateNames>,
-                37 => again::<bool>,
-                39 => again::<merkle_log::Hash>,
-                38 => again::<crate::AuditHead>,
-                40 => again::<crate::AuditMark>,
-                42 => again::<crate::AuditLog>,
-                43 => again::<crate::Cosigned>,
-                44 => again::<crate::AuditSettings>,
-                45 => again::<crate::Tallied>,
-                46 => again::<crate::Usage>,
-                47 => again::<crate::Sink>,
-                48 => again::<crate::Witness>,
-                49 => again::<crate::Witnessed>,
-                50 => again::<Vec<crate::Transition>>,
-                51 => again::<model_types::KeyId>,
-                53 => again::<crate::KeySettings>,
-                54 => again::<crate::Sweep>,
-                55 => again::<model_types::Version>,
-                56 => again::<crate::Deletion>,
-                57 => again::<crate::Access>,
-                58 => again::<crate::NamespaceRecord>,
-                59 => again::<crate::Counts>,
-                60 => again::<crate::Account>,
-                61 => again::<crate::TokenDetails>,
-                64..=66 => again::<crate::Binding>,
-                67 => again::<crate::Policy>,
-                68 => again::<(model_types::Scope, model_types::Name)>,
-                69 => again::<crate::Issuer>,
-                71 => again::<crate::KeysFetched>,
-                72 => again::<crate::Machine>,
-                73 => again::<model_types::MachineId>,
-                74 => again::<crate::MachineSecret>,
-                75 => again::<(model_types::MachineId, TokenId)>,
-                76 => again::<crate::RefusedCredential>,
-                77 => again::<crate::Sighting>,
-                79 => again::<model_types::Scope>,
-                80 => again::<crate::Staging>,
-                81 => again::<crate::keys::follow_up::Acceptance>,
+            reencode: match record[0] {
+                1 => reencode::<Key>,
+                2 => reencode::<(Namespace, String)>,
+                3 => reencode::<KeyVersion>,
+                4 => reencode::<Token>,
+                5 | 62 | 63 => reencode::<TokenId>,
+                6 => reencode::<Member>,
+                7 => reencode::<KekEpoch>,
+                8 => reencode::<JoinToken>,
+                9 => reencode::<Join>,
+                10 => reencode::<StoredResult>,
+                11 => reencode::<IdempotencyRecord>,
+                12 => reencode::<ExpiryEntry>,
+                13 | 15 | 28 => reencode::<u64>,
+                14 | 16 | 27 => reencode::<()>,
+                17 => reencode::<Cluster>,
+                18 => reencode::<Settings>,
+                19 | 41 => reencode::<Time>,
+                20 => reencode::<Authority>,
+                21 => reencode::<Kit>,
+                22 | 52 | 70 => reencode::<Vec<u8>>,
+                23 => reencode::<Succession>,
+                24 => reencode::<WrapCounts>,
+                25 => reencode::<KekPolicy>,
+                26 => reencode::<Exposure>,
+                29 => reencode::<Enrolment>,
+                30 => reencode::<AdmissionGrant>,
+                31 => reencode::<NextAuthority>,
+                32 => reencode::<FormerAuthority>,
+                33 => reencode::<Revision>,
+                34 => reencode::<OperatorsLink>,
+                35 => reencode::<BootstrapRecord>,
+                36 => reencode::<CertificateNames>,
+                37 => reencode::<bool>,
+                39 => reencode::<merkle_log::Hash>,
+                38 => reencode::<crate::AuditHead>,
+                40 => reencode::<crate::AuditMark>,
+                42 => reencode::<crate::AuditLog>,
+                43 => reencode::<crate::CosignedHead>,
+                44 => reencode::<crate::AuditSettings>,
+                45 => reencode::<crate::LastTally>,
+                46 => reencode::<crate::Usage>,
+                47 => reencode::<crate::Sink>,
+                48 => reencode::<crate::Witness>,
+                49 => reencode::<crate::WitnessCosignature>,
+                50 => reencode::<Vec<crate::Transition>>,
+                51 => reencode::<model_types::KeyId>,
+                53 => reencode::<crate::KeySettings>,
+                54 => reencode::<crate::LegacyKeyScan>,
+                55 => reencode::<model_types::Version>,
+                56 => reencode::<crate::Deletion>,
+                57 => reencode::<crate::AccessState>,
+                58 => reencode::<crate::NamespaceRecord>,
+                59 => reencode::<crate::ResourceCounts>,
+                60 => reencode::<crate::Account>,
+                61 => reencode::<crate::TokenDetails>,
+                64..=66 => reencode::<crate::Binding>,
+                67 => reencode::<crate::Policy>,
+                68 => reencode::<(model_types::Scope, model_types::Name)>,
+                69 => reencode::<crate::Issuer>,
+                71 => reencode::<crate::JwksFetchStatus>,
+                72 => reencode::<crate::Machine>,
+                73 => reencode::<model_types::MachineId>,
+                74 => reencode::<crate::MachineSecret>,
+                75 => reencode::<(model_types::MachineId, TokenId)>,
+                76 => reencode::<crate::DeniedCredential>,
+                77 => reencode::<crate::GroupObservation>,
+                79 => reencode::<model_types::Scope>,
+                80 => reencode::<crate::Staging>,
+                81 => reencode::<crate::keys::follow_up::Acceptance>,
                 other => panic!("table {other} is not known here"),
             },
             name: hex::encode(record),
@@ -129,7 +130,7 @@ fn commands(commands: Vec<Command>) -> Vec<Sample> {
         .map(|(command, number)| Sample {
             name: format!("{number}-{}", samples::name(&command.change)),
             bytes: encode(&command),
-            again: again::<Command>,
+            reencode: reencode::<Command>,
         })
         .collect()
 }
@@ -140,7 +141,7 @@ fn outcomes() -> Vec<Sample> {
         .map(|(name, outcome)| Sample {
             name: name.into(),
             bytes: encode(&outcome),
-            again: again::<Outcome>,
+            reencode: reencode::<Outcome>,
         })
         .collect()
 }
@@ -155,7 +156,7 @@ fn statements() -> Vec<Sample> {
     };
     let grant = granted.grant;
     let voucher = Voucher { grant: grant.clone(), signature: vec![8; 64] };
-    let replica = super::replica::Replica::of_three();
+    let replica = super::replica::Replica::three_nodes();
     let Change::Member(MemberChange::RotateOperators(it)) =
         super::operators::hand_over(&replica, 1, |_| {})
     else {
@@ -167,26 +168,34 @@ fn statements() -> Vec<Sample> {
     };
     let kit = it.kit;
     vec![
-        Sample { name: "statement".into(), bytes, again: again::<Statement> },
-        Sample { name: "kit".into(), bytes: kit.statement, again: again::<KitStatement> },
-        Sample { name: "grant".into(), bytes: grant.statement, again: again::<GrantStatement> },
-        Sample { name: "operators".into(), bytes: operators, again: again::<OperatorsStatement> },
-        Sample { name: "voucher".into(), bytes: encode(&voucher), again: again::<Voucher> },
+        Sample { name: "statement".into(), bytes, reencode: reencode::<MemberStatement> },
+        Sample { name: "kit".into(), bytes: kit.statement, reencode: reencode::<KitStatement> },
+        Sample {
+            name: "grant".into(),
+            bytes: grant.statement,
+            reencode: reencode::<GrantStatement>,
+        },
+        Sample {
+            name: "operators".into(),
+            bytes: operators,
+            reencode: reencode::<OperatorsStatement>,
+        },
+        Sample { name: "voucher".into(), bytes: encode(&voucher), reencode: reencode::<Voucher> },
     ]
 }
 
 fn all() -> Vec<Sample> {
     [
-        records(samples::life_of_an_heir().0),
+        records(samples::successor_history().0),
         commands(samples::commands()),
-        commands(samples::commands_of_2()),
-        records(samples::life_of_3().0),
-        commands(samples::commands_of_3()),
-        commands(samples::commands_of_an_heir()),
-        records(samples::life_of_enrolment().0),
-        commands(samples::commands_of_enrolment()),
-        records(samples::life_of_founding().0),
-        commands(samples::commands_of_founding()),
+        commands(samples::format_2_commands()),
+        records(samples::format_3_history().0),
+        commands(samples::format_3_commands()),
+        commands(samples::successor_commands()),
+        records(samples::enrolment_history().0),
+        commands(samples::enrolment_commands()),
+        records(samples::bootstrap_history().0),
+        commands(samples::bootstrap_commands()),
         outcomes(),
         statements(),
     ]
@@ -198,8 +207,8 @@ fn all() -> Vec<Sample> {
 fn compare(file: &str, samples: Vec<Sample>) {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(file);
     let mut text = String::new();
-    for Sample { name, bytes, again } in samples {
-        assert_eq!(again(&bytes).as_ref(), Ok(&bytes), "{name}: what is written is read");
+    for Sample { name, bytes, reencode } in samples {
+        assert_eq!(reencode(&bytes).as_ref(), Ok(&bytes), "{name}: what is written is read");
         writeln!(text, "{name} {}", hex::encode(bytes)).expect("a string takes all");
     }
     if std::env::var("GOLDEN").is_ok_and(|verb| verb == "write") {
@@ -214,37 +223,37 @@ fn compare(file: &str, samples: Vec<Sample>) {
 
 #[test]
 fn records_are_the_golden_ones() {
-    compare("records.txt", records(samples::life().0));
-    compare("records-2.txt", records(samples::life_of_2().0));
-    compare("records-3.txt", records(samples::life_of_3().0));
-    compare("records-heir.txt", records(samples::life_of_an_heir().0));
-    compare("records-enrolment.txt", records(samples::life_of_enrolment().0));
-    compare("records-founding.txt", records(samples::life_of_founding().0));
+    compare("records.txt", records(samples::history().0));
+    compare("records-2.txt", records(samples::format_2_history().0));
+    compare("records-3.txt", records(samples::format_3_history().0));
+    compare("records-heir.txt", records(samples::successor_history().0));
+    compare("records-enrolment.txt", records(samples::enrolment_history().0));
+    compare("records-founding.txt", records(samples::bootstrap_history().0));
 }
 
 #[test]
 fn commands_are_the_golden_ones() {
     compare("commands.txt", commands(samples::commands()));
-    compare("commands-2.txt", commands(samples::commands_of_2()));
-    compare("commands-3.txt", commands(samples::commands_of_3()));
-    compare("commands-heir.txt", commands(samples::commands_of_an_heir()));
-    compare("commands-enrolment.txt", commands(samples::commands_of_enrolment()));
-    compare("commands-founding.txt", commands(samples::commands_of_founding()));
+    compare("commands-2.txt", commands(samples::format_2_commands()));
+    compare("commands-3.txt", commands(samples::format_3_commands()));
+    compare("commands-heir.txt", commands(samples::successor_commands()));
+    compare("commands-enrolment.txt", commands(samples::enrolment_commands()));
+    compare("commands-founding.txt", commands(samples::bootstrap_commands()));
 }
 
 /// Compares the commands, audit leaves and records of a test history with three golden files.
-fn compare_audited((replica, told): (super::replica::Replica, Vec<Command>), files: [&str; 3]) {
+fn compare_audited((replica, applied): (super::replica::Replica, Vec<Command>), files: [&str; 3]) {
     let command = |it: &Command| Sample {
         name: it.change.name().into(),
         bytes: it.to_bytes(),
-        again: |bytes| Ok(Command::from_bytes(bytes)?.to_bytes()),
+        reencode: |bytes| Ok(Command::from_bytes(bytes)?.to_bytes()),
     };
     let leaf = |bytes: &Vec<u8>| Sample {
         name: merkle_log::Leaf::parse(bytes).unwrap().action,
         bytes: bytes.clone(),
-        again: |bytes| Ok(merkle_log::Leaf::parse(bytes).unwrap().into_bytes()),
+        reencode: |bytes| Ok(merkle_log::Leaf::parse(bytes).unwrap().into_bytes()),
     };
-    compare(files[0], told.iter().map(command).collect());
+    compare(files[0], applied.iter().map(command).collect());
     compare(files[1], replica.leaves.iter().map(leaf).collect());
     compare(files[2], records(replica));
 }
@@ -252,7 +261,7 @@ fn compare_audited((replica, told): (super::replica::Replica, Vec<Command>), fil
 #[test]
 fn the_audit_log_is_the_golden_one() {
     compare_audited(
-        super::audit::life(),
+        super::audit::history(),
         ["commands-audit.txt", "leaves.txt", "records-audit.txt"],
     );
 }
@@ -266,13 +275,13 @@ fn the_options_of_issuers_and_sinks_are_the_golden_ones() {
 #[test]
 fn access_is_the_golden_one() {
     let files = ["commands-access.txt", "leaves-access.txt", "records-access.txt"];
-    compare_audited(super::access_changes::life(), files);
+    compare_audited(super::access_changes::history(), files);
 }
 
 #[test]
-fn the_life_of_keys_is_the_golden_one() {
-    let (replica, told) = super::lifecycle::life();
-    compare("commands-life.txt", commands(told));
+fn key_lifecycle_matches_golden_files() {
+    let (replica, applied) = super::lifecycle::history();
+    compare("commands-life.txt", commands(applied));
     compare("records-life.txt", records(replica));
 }
 
@@ -293,14 +302,14 @@ fn statements_are_the_golden_ones() {
 }
 
 #[test]
-fn what_is_cut_is_refused_at_every_length() {
-    for Sample { name, bytes, again } in all() {
+fn truncated_input_is_rejected() {
+    for Sample { name, bytes, reencode } in all() {
         for length in 0..bytes.len() {
-            let cut = again(&bytes[..length]);
+            let cut = reencode(&bytes[..length]);
             let expected = length > 0;
-            assert_eq!(cut == Err(Undecodable::Empty), !expected, "{name} cut at {length}");
+            assert_eq!(cut == Err(RecordDecodeError::Empty), !expected, "{name} cut at {length}");
             assert_eq!(
-                matches!(cut, Err(Undecodable::Malformed(_))),
+                matches!(cut, Err(RecordDecodeError::Malformed(_))),
                 expected,
                 "{name} cut at {length}: {cut:?}"
             );
@@ -309,30 +318,30 @@ fn what_is_cut_is_refused_at_every_length() {
 }
 
 #[test]
-fn what_follows_the_end_is_refused() {
-    for Sample { name, bytes, again } in all() {
+fn trailing_bytes_are_rejected() {
+    for Sample { name, bytes, reencode } in all() {
         let longer = [bytes.as_slice(), &[0, 0]].concat();
-        assert_eq!(again(&longer), Err(Undecodable::Trailing(2)), "{name}");
+        assert_eq!(reencode(&longer), Err(RecordDecodeError::Trailing(2)), "{name}");
     }
 }
 
 #[test]
 fn an_unknown_format_is_refused() {
-    for Sample { name, mut bytes, again } in all() {
+    for Sample { name, mut bytes, reencode } in all() {
         for found in (0..=255).filter(|format| *format != 1) {
             bytes[0] = found;
-            assert_eq!(again(&bytes), Err(Undecodable::Format { found }), "{name}");
+            assert_eq!(reencode(&bytes), Err(RecordDecodeError::Format { found }), "{name}");
         }
     }
 }
 
 #[test]
-fn damage_is_read_or_refused_but_never_a_panic() {
-    for Sample { mut bytes, again, .. } in all() {
+fn corrupt_input_never_panics() {
+    for Sample { mut bytes, reencode, .. } in all() {
         for at in 1..bytes.len() {
             for damage in [0x01, 0x80, 0xff] {
                 bytes[at] ^= damage;
-                drop(again(&bytes));
+                drop(reencode(&bytes));
                 bytes[at] ^= damage;
             }
         }

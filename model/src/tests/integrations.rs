@@ -12,7 +12,7 @@ use crate::*;
 /// Returns a replica at state format 4, and one change for each option that format 5 added.
 fn changes() -> (Replica, [Change; 4]) {
     let mut replica = audited();
-    replica.ok(BeginAccess { minting: Minting::Open });
+    replica.expect_ok(BeginAccess { minting: Minting::Open });
     let Change::Issuer(IssuerChange::PutIssuer(mut issuer)) =
         put_issuer("kms", Some(issuer_keys(1)))
     else {
@@ -25,7 +25,7 @@ fn changes() -> (Replica, [Change; 4]) {
         client_secret: Some("public".into()),
     };
     issuer.config.vouches =
-        Vouches::JwtsWithOptions(issuer.config.jwts().unwrap().clone().into(), options);
+        CredentialRules::JwtsWithOptions(issuer.config.jwts().unwrap().clone().into(), options);
     let sink = |id, destination| PutSink { destination, ..file(id) }.into();
     let (url, header) = ("https://siem.example/a", "api-key");
     let changes = [
@@ -49,7 +49,7 @@ fn changes() -> (Replica, [Change; 4]) {
 
 pub(super) fn applied() -> (Replica, Vec<Command>) {
     let (mut replica, changes) = changes();
-    replica.ok(SwitchFormat { to: 5 });
+    replica.expect_ok(SwitchFormat { to: 5 });
     let commands = changes.map(|change| replica.command(change));
     for command in &commands {
         replica.run(command).unwrap();
@@ -61,6 +61,6 @@ pub(super) fn applied() -> (Replica, Vec<Command>) {
 fn format_4_rejects_the_new_options() {
     let (mut replica, changes) = changes();
     for change in changes {
-        assert_eq!(replica.no(change), Reject::NeedsFormat { needed: 5, current: 4 });
+        assert_eq!(replica.expect_rejection(change), Reject::NeedsFormat { needed: 5, current: 4 });
     }
 }

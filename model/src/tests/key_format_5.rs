@@ -6,8 +6,8 @@ use super::audit::audited;
 use super::changes::*;
 use super::replica::*;
 use crate::{
-    AcceptExposure, Change, Command, EvictLost, RotateExposed, RotateKey, SetPrimary, StageVersion,
-    Step, SwitchFormat, TakeStep, view,
+    AcceptExposure, Change, Command, EvictLost, LifecycleStep, RotateExposed, RotateKey,
+    SetPrimary, StageVersion, SwitchFormat, TakeStep, view,
 };
 
 fn stage(from: Version) -> Change {
@@ -24,7 +24,7 @@ fn accept(name: &str) -> Change {
 
 fn with_signing_key() -> Replica {
     let mut replica = audited();
-    replica.ok(create("s", |key| {
+    replica.expect_ok(create("s", |key| {
         (key.algorithm, key.purpose) = (Algorithm::Ed25519, Purpose::SignVerify);
     }));
     replica
@@ -57,42 +57,46 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
 
 #[test]
 fn format_4_rejects_the_new_changes() {
-    assert!(audited().no(stage(V1)).to_string().contains("format 5"));
-    assert!(audited().no(accept("k")).to_string().contains("format 5"));
+    assert!(audited().expect_rejection(stage(V1)).to_string().contains("format 5"));
+    assert!(audited().expect_rejection(accept("k")).to_string().contains("format 5"));
 }
 
 #[test]
 fn a_signing_key_stays_exposed_until_its_old_version_is_compromised() {
     let mut replica = with_signing_key();
     assert_eq!(follow_up(&replica), (false, false));
-    replica.ok(lose_hsm(3));
-    replica.ok(propose(2, &[NodeId(1), NodeId(2)]));
-    replica.ok(acknowledge(2, NodeId(1)));
-    replica.ok(acknowledge(2, NodeId(2)));
+    replica.expect_ok(lose_hsm(3));
+    replica.expect_ok(propose(2, &[NodeId(1), NodeId(2)]));
+    replica.expect_ok(acknowledge(2, NodeId(1)));
+    replica.expect_ok(acknowledge(2, NodeId(2)));
     let upto = Some(replica.key("s").id);
-    replica.ok(RotateExposed { node: NodeId(3), upto, passed: 2, items: Vec::new() });
-    assert_eq!(view::left_out(&replica.records, 9).unwrap(), [], "0.2.0 writes no such record");
+    replica.expect_ok(RotateExposed { node: NodeId(3), upto, passed: 2, items: Vec::new() });
+    assert_eq!(
+        view::skipped_rotations(&replica.records, 9).unwrap(),
+        [],
+        "0.2.0 writes no such record"
+    );
     assert_eq!(follow_up(&replica), (true, true));
 
-    replica.ok(RotateKey { target: target("s"), from: V1, wrapped: wrapped(2) });
+    replica.expect_ok(RotateKey { target: target("s"), from: V1, wrapped: wrapped(2) });
     assert_eq!(follow_up(&replica), (false, true));
-    let step = Step::Compromise { occurred_at: None, reason: "lost HSM".into() };
-    replica.ok(TakeStep { target: target("s"), version: Some(V1), step });
+    let step = LifecycleStep::Compromise { occurred_at: None, reason: "lost HSM".into() };
+    replica.expect_ok(TakeStep { target: target("s"), version: Some(V1), step });
     assert_eq!(follow_up(&replica), (false, false));
 }
 
 #[test]
 fn an_acceptance_survives_a_restore_and_covers_no_later_incident() {
     let mut replica = with_signing_key();
-    replica.ok(SwitchFormat { to: 5 });
+    replica.expect_ok(SwitchFormat { to: 5 });
     for node in [3, 2] {
-        replica.ok(lose_hsm(node));
+        replica.expect_ok(lose_hsm(node));
         assert_eq!(follow_up(&replica), (true, true));
-        replica.ok(accept("s"));
+        replica.expect_ok(accept("s"));
         assert_eq!(follow_up(&replica), (false, false));
     }
-    replica.succeed(&plan(&replica)).unwrap();
+    replica.create_successor(&plan(&replica)).unwrap();
     assert_eq!(follow_up(&replica), (true, false));
-    replica.ok(accept("s"));
+    replica.expect_ok(accept("s"));
     assert_eq!(follow_up(&replica), (false, false));
 }

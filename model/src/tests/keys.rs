@@ -8,8 +8,8 @@ use super::changes::*;
 use super::replica::*;
 use crate::{
     CancelVersionDestruction, Change, DisableKey, DisableVersion, EnableKey, EnableVersion,
-    KeyPatch, KeyState, Receipt, Reject, RotateKey, Rotation, ScheduleKeyDestruction,
-    ScheduleVersionDestruction, Target, UpdateKey, view,
+    KeyChangeTarget, KeyPatch, KeyState, Receipt, Reject, RotateKey, Rotation,
+    ScheduleKeyDestruction, ScheduleVersionDestruction, UpdateKey, view,
 };
 
 const NONE: Option<Span> = None;
@@ -19,9 +19,9 @@ fn patch(name: &str, patch: KeyPatch) -> Change {
 }
 
 #[test]
-fn a_key_lives_and_dies_in_order() {
-    let mut replica = Replica::of_three();
-    replica.story([
+fn key_lifecycle_from_creation_to_destruction() {
+    let mut replica = Replica::three_nodes();
+    replica.assert_results([
         (create("k", |_| {}), "enabled, v1"),
         (create("k", |new| new.id = KeyId(id(99))), "the key k exists already"),
         (
@@ -57,16 +57,16 @@ fn a_key_lives_and_dies_in_order() {
         Change::from(ScheduleVersionDestruction { target: target("k"), version: V1, after: NONE }),
         Change::from(CancelVersionDestruction { target: target("k"), version: V1 }),
     ] {
-        assert_eq!(replica.no(change).to_string(), scheduled);
+        assert_eq!(replica.expect_rejection(change).to_string(), scheduled);
     }
 
-    replica.pass(Span(48 * HOUR.0 - 1));
+    replica.advance_time(Span(48 * HOUR.0 - 1));
     assert!(matches!(replica.key("k").state, KeyState::DestructionScheduled { .. }), "not yet");
     assert!(view::destructions_due(&replica.records, replica.now, 9).unwrap().is_empty());
     assert!(
         !view::destructions_due(&replica.records, replica.now.plus(Span(1)), 9).unwrap().is_empty()
     );
-    replica.pass(Span(1));
+    replica.advance_time(Span(1));
     assert_eq!(replica.key("k").state, KeyState::Destroyed { at: replica.now });
     for version in [V1, V2] {
         assert_eq!(replica.version("k", version).state, KeyState::Destroyed { at: replica.now });
@@ -81,10 +81,10 @@ fn a_key_lives_and_dies_in_order() {
         patch("k", KeyPatch::default()),
         Change::from(EnableVersion { target: target("k"), version: V1 }),
     ] {
-        assert_eq!(replica.no(change), destroyed);
+        assert_eq!(replica.expect_rejection(change), destroyed);
     }
     assert_eq!(
-        replica.no(create("k", |new| new.id = KeyId(id(99)))).to_string(),
+        replica.expect_rejection(create("k", |new| new.id = KeyId(id(99)))).to_string(),
         "the key k exists already"
     );
 }
@@ -94,8 +94,8 @@ const SCHEDULED: &str =
     "the state does not allow that: the destruction of version 1 is scheduled: cancel it first";
 
 #[test]
-fn a_version_lives_and_dies_alone() {
-    let mut replica = Replica::of_three();
+fn versions_have_independent_lifecycles() {
+    let mut replica = Replica::three_nodes();
     let enable = |v| Change::from(EnableVersion { target: target("k"), version: Version(v) });
     let disable = |v| Change::from(DisableVersion { target: target("k"), version: Version(v) });
     let schedule_destruction = |v, after| {
@@ -103,7 +103,7 @@ fn a_version_lives_and_dies_alone() {
     };
     let cancel_destruction =
         |v| Change::from(CancelVersionDestruction { target: target("k"), version: Version(v) });
-    replica.story([
+    replica.assert_results([
         (create("k", |_| {}), "enabled, v1"),
         (rotate("k", 1), "enabled, v2"),
         (disable(1), "v1 disabled"),
@@ -123,12 +123,12 @@ fn a_version_lives_and_dies_alone() {
         (cancel_destruction(1), "v1 disabled"),
         (schedule_destruction(1, None), "v1 destroyed in 24h"),
     ]);
-    replica.pass(DAY);
+    replica.advance_time(DAY);
     let key = replica.key("k");
     assert_eq!(replica.version("k", V1).state, KeyState::Destroyed { at: replica.now });
     assert!(matches!(replica.version("k", V2).state, KeyState::Enabled));
     assert_eq!((key.state, key.revision.0), (KeyState::Enabled, replica.index), "its ETag moved");
-    replica.story([
+    replica.assert_results([
         (enable(1), "the state does not allow that: version 1 is destroyed, which is final"),
         (disable(1), "the state does not allow that: version 1 is destroyed, which is final"),
         (
@@ -146,47 +146,47 @@ fn a_version_lives_and_dies_alone() {
 
 #[test]
 fn a_scheduled_version_is_destroyed_with_its_key() {
-    let mut replica = Replica::of_three();
+    let mut replica = Replica::three_nodes();
     let schedule_version_destruction =
         Change::from(ScheduleVersionDestruction { target: target("k"), version: V1, after: NONE });
-    replica.ok(create("k", |_| {}));
-    replica.ok(schedule_version_destruction.clone());
-    replica.pass(HOUR);
-    replica.ok(schedule_destruction("k", None));
-    replica.pass(DAY);
+    replica.expect_ok(create("k", |_| {}));
+    replica.expect_ok(schedule_version_destruction.clone());
+    replica.advance_time(HOUR);
+    replica.expect_ok(schedule_destruction("k", None));
+    replica.advance_time(DAY);
     assert_eq!(replica.version("k", V1).state, KeyState::Destroyed { at: replica.now });
 
     // A version that is scheduled for destruction later than its key is destroyed with the key and
     // leaves the queue.
-    replica.ok(create("j", |_| {}));
+    replica.expect_ok(create("j", |_| {}));
     let after = Some(Span::from_hours(48));
-    replica.ok(ScheduleVersionDestruction { target: target("j"), version: V1, after });
-    replica.ok(schedule_destruction("j", None));
-    replica.pass(DAY);
+    replica.expect_ok(ScheduleVersionDestruction { target: target("j"), version: V1, after });
+    replica.expect_ok(schedule_destruction("j", None));
+    replica.advance_time(DAY);
     assert_eq!(replica.version("j", V1).state, KeyState::Destroyed { at: replica.now });
 
     // A version that is scheduled for destruction earlier than its key is destroyed first.
-    replica.ok(create("l", |_| {}));
-    replica.ok(ScheduleVersionDestruction { target: target("l"), version: V1, after: NONE });
-    replica.ok(schedule_destruction("l", Some(Span::from_hours(48))));
-    replica.pass(DAY);
+    replica.expect_ok(create("l", |_| {}));
+    replica.expect_ok(ScheduleVersionDestruction { target: target("l"), version: V1, after: NONE });
+    replica.expect_ok(schedule_destruction("l", Some(Span::from_hours(48))));
+    replica.advance_time(DAY);
     assert!(matches!(replica.key("l").state, KeyState::DestructionScheduled { .. }));
     let died = replica.version("l", V1);
-    replica.pass(DAY);
+    replica.advance_time(DAY);
     assert!(matches!(replica.key("l").state, KeyState::Destroyed { .. }));
     assert_eq!(replica.version("l", V1), died, "a version is destroyed only once");
 }
 
 #[test]
-fn protection_keeps_from_destruction() {
-    let mut replica = Replica::of_three();
+fn deletion_protection_blocks_destruction() {
+    let mut replica = Replica::three_nodes();
     let protect =
         |on| patch("k", KeyPatch { deletion_protection: Some(on), ..KeyPatch::default() });
     let refused =
         "the state does not allow that: the key's deletion protection is on: turn it off first";
     let version =
         Change::from(ScheduleVersionDestruction { target: target("k"), version: V1, after: NONE });
-    replica.story([
+    replica.assert_results([
         (create("k", |new| new.deletion_protection = true), "enabled, v1"),
         (schedule_destruction("k", None), refused),
         (version.clone(), refused),
@@ -199,19 +199,19 @@ fn protection_keeps_from_destruction() {
     ]);
     let scheduled = Reject::WrongKeyState { state: replica.key("k").state };
     assert_eq!(
-        replica.no(protect(true)),
+        replica.expect_rejection(protect(true)),
         scheduled,
         "protection cannot stop a scheduled destruction"
     );
 }
 
 #[test]
-fn a_change_holds_only_at_the_revision_it_names() {
-    let mut replica = Replica::of_three();
-    replica.ok(create("k", |_| {}));
+fn stale_expected_revision_is_rejected() {
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(create("k", |_| {}));
     let first = replica.key("k").revision;
     assert_eq!(first.0, replica.index);
-    replica.ok(DisableKey { target: at_revision("k", first) });
+    replica.expect_ok(DisableKey { target: at_revision("k", first) });
     let second = replica.key("k").revision;
     let stale = Reject::RevisionMismatch { current: second };
     for change in [
@@ -222,86 +222,100 @@ fn a_change_holds_only_at_the_revision_it_names() {
         Change::from(ScheduleKeyDestruction { target: at_revision("k", first), after: NONE }),
         Change::from(DisableVersion { target: at_revision("k", first), version: V1 }),
     ] {
-        assert_eq!(replica.no(change), stale);
+        assert_eq!(replica.expect_rejection(change), stale);
     }
-    replica.ok(DisableKey { target: at_revision("k", second) });
+    replica.expect_ok(DisableKey { target: at_revision("k", second) });
     assert_eq!(replica.key("k").revision, second, "nothing changed, so nothing is new");
-    replica.ok(DisableVersion { target: at_revision("k", second), version: V1 });
+    replica.expect_ok(DisableVersion { target: at_revision("k", second), version: V1 });
     assert_eq!(replica.key("k").revision.0, replica.index, "a version's change is its key's");
     assert_eq!(replica.version("k", V1).revision.0, replica.index);
-    let missing = Target { namespace: Namespace::system(), ..at_revision("k", first) };
-    assert_eq!(replica.no(EnableKey { target: missing }), Reject::NotFound("the key k".into()));
+    let missing = KeyChangeTarget { namespace: Namespace::system(), ..at_revision("k", first) };
+    assert_eq!(
+        replica.expect_rejection(EnableKey { target: missing }),
+        Reject::NotFound("the key k".into())
+    );
 }
 
 #[test]
 fn a_patch_changes_what_it_names() {
-    let mut replica = Replica::of_three();
+    let mut replica = Replica::three_nodes();
     let labels = |pairs: &[(&str, Option<&str>)]| -> BTreeMap<Label, Option<Label>> {
         pairs.iter().map(|(name, value)| (label(name), value.map(label))).collect()
     };
-    replica.ok(create("k", |new| {
+    replica.expect_ok(create("k", |new| {
         new.description = "old".into();
         new.labels = [("a", "1"), ("b", "2")].map(|(n, v)| (label(n), label(v))).into();
     }));
-    replica.ok(patch("k", KeyPatch { description: Some("new".into()), ..KeyPatch::default() }));
+    replica
+        .expect_ok(patch("k", KeyPatch { description: Some("new".into()), ..KeyPatch::default() }));
     assert_eq!((replica.key("k").description.as_str(), replica.key("k").labels.len()), ("new", 2));
     let changed = labels(&[("a", None), ("b", Some("3")), ("c", Some("4")), ("d", None)]);
-    replica.ok(patch("k", KeyPatch { labels: changed, ..KeyPatch::default() }));
+    replica.expect_ok(patch("k", KeyPatch { labels: changed, ..KeyPatch::default() }));
     let expected = [("b", "3"), ("c", "4")].map(|(n, v)| (label(n), label(v)));
     assert_eq!(replica.key("k").labels, expected.into());
     let anew = labels(&[("e", Some("5"))]);
-    replica.ok(patch("k", KeyPatch { clear_labels: true, labels: anew, ..KeyPatch::default() }));
+    replica.expect_ok(patch(
+        "k",
+        KeyPatch { clear_labels: true, labels: anew, ..KeyPatch::default() },
+    ));
     assert_eq!(replica.key("k").labels, BTreeMap::from([(label("e"), label("5"))]));
 
     let sixteen: BTreeMap<_, _> =
         (0..16).map(|n| (label(&format!("l{n}")), Some(label("x")))).collect();
     let too_many = KeyPatch { labels: sixteen.clone(), ..KeyPatch::default() };
-    let why = "`labels` has 17 entries, at most 16 are allowed";
-    assert_eq!(replica.no(patch("k", too_many)).to_string(), why, "together they are too many");
-    replica.ok(patch("k", KeyPatch { clear_labels: true, labels: sixteen, ..KeyPatch::default() }));
+    let message = "`labels` has 17 entries, at most 16 are allowed";
+    assert_eq!(
+        replica.expect_rejection(patch("k", too_many)).to_string(),
+        message,
+        "together they are too many"
+    );
+    replica.expect_ok(patch(
+        "k",
+        KeyPatch { clear_labels: true, labels: sixteen, ..KeyPatch::default() },
+    ));
 }
 
 #[test]
 fn only_an_enabled_key_is_due_to_rotate() {
-    let mut replica = Replica::of_three();
+    let mut replica = Replica::three_nodes();
     let period = Span::from_hours(2);
     let every = |span| patch("k", KeyPatch { rotation_period: Some(span), ..KeyPatch::default() });
     let due = |replica: &Replica| {
         !view::rotations_due(&replica.records, replica.now, 9).unwrap().is_empty()
     };
-    replica.ok(create("k", |new| new.rotation_period = Some(period)));
-    replica.pass(HOUR);
+    replica.expect_ok(create("k", |new| new.rotation_period = Some(period)));
+    replica.advance_time(HOUR);
     assert!(!due(&replica));
-    replica.pass(HOUR);
+    replica.advance_time(HOUR);
     assert!(due(&replica));
-    replica.ok(disable("k"));
+    replica.expect_ok(disable("k"));
     assert!(!due(&replica), "a disabled key must not block the rotation queue");
-    replica.ok(enable("k"));
+    replica.expect_ok(enable("k"));
     assert!(due(&replica));
-    replica.ok(rotate("k", 1));
+    replica.expect_ok(rotate("k", 1));
     assert!(!due(&replica));
     let next_at = replica.now.plus(period);
     assert_eq!(replica.key("k").rotation, Some(Rotation { period, next_at }));
-    replica.ok(every(None));
+    replica.expect_ok(every(None));
     assert_eq!(replica.key("k").rotation, None);
-    replica.ok(every(Some(HOUR)));
-    replica.ok(schedule_destruction("k", None));
-    replica.ok(every(Some(period)));
-    replica.pass(Span::from_hours(3));
+    replica.expect_ok(every(Some(HOUR)));
+    replica.expect_ok(schedule_destruction("k", None));
+    replica.expect_ok(every(Some(period)));
+    replica.advance_time(Span::from_hours(3));
     assert!(!due(&replica));
-    replica.ok(cancel_destruction("k"));
+    replica.expect_ok(cancel_destruction("k"));
     assert!(!due(&replica));
-    replica.ok(enable("k"));
+    replica.expect_ok(enable("k"));
     assert!(due(&replica));
 }
 
 #[test]
-fn a_receipt_bears_no_wrapped_bytes() {
-    let mut replica = Replica::of_three();
-    replica.ok(create("k", |_| {}));
+fn receipts_contain_no_key_material() {
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(create("k", |_| {}));
     let disable = Change::from(DisableVersion { target: target("k"), version: V1 });
     for _ in 0..2 {
-        let Receipt::Version { version, .. } = replica.ok(disable.clone()) else { panic!() };
+        let Receipt::Version { version, .. } = replica.expect_ok(disable.clone()) else { panic!() };
         assert_eq!(version.wrapped.as_ref().map(|wrapped| wrapped.blob.len()), Some(0));
     }
     assert_eq!(
@@ -312,8 +326,8 @@ fn a_receipt_bears_no_wrapped_bytes() {
 }
 
 #[test]
-fn what_is_too_large_for_a_record_is_refused() {
-    let mut replica = Replica::of_three();
+fn oversized_records_are_rejected() {
+    let mut replica = Replica::three_nodes();
     let largest = |new: &mut crate::CreateKey| {
         new.name = key_name(&"n".repeat(128));
         new.description = "d".repeat(1024);
@@ -324,22 +338,22 @@ fn what_is_too_large_for_a_record_is_refused() {
     };
     // The test replica asserts that every record, including idempotency records, fits in 4 KiB.
     let mut command = replica.command(create("k", largest));
-    command.idempotency = Some(named(&"i".repeat(255), 1));
+    command.idempotency = Some(idempotency_key(&"i".repeat(255), 1));
     assert!(replica.run(&command).is_ok());
-    replica.ok(ScheduleKeyDestruction { target: target(&"n".repeat(128)), after: NONE });
+    replica.expect_ok(ScheduleKeyDestruction { target: target(&"n".repeat(128)), after: NONE });
     let more = |new: &mut crate::CreateKey| new.description = "d".repeat(4_000);
-    assert!(matches!(replica.no(create("l", more)), Reject::Invalid(_)));
+    assert!(matches!(replica.expect_rejection(create("l", more)), Reject::Invalid(_)));
 }
 
 #[test]
 fn one_tick_destroys_a_bounded_number_and_the_next_goes_on() {
-    let mut replica = Replica::of_three();
+    let mut replica = Replica::three_nodes();
     for number in 0..70 {
-        replica.ok(create(&format!("k{number}"), |_| {}));
-        replica.ok(schedule_destruction(&format!("k{number}"), None));
+        replica.expect_ok(create(&format!("k{number}"), |_| {}));
+        replica.expect_ok(schedule_destruction(&format!("k{number}"), None));
     }
-    replica.pass(DAY);
+    replica.advance_time(DAY);
     assert!(!view::destructions_due(&replica.records, replica.now, 9).unwrap().is_empty());
-    replica.pass(Span(0));
+    replica.advance_time(Span(0));
     assert!(view::destructions_due(&replica.records, replica.now, 9).unwrap().is_empty());
 }

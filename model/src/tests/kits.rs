@@ -9,8 +9,8 @@ use crate::{Change, DropKit, Receipt, RetireEpoch, SwitchFormat, view};
 const ALL: [NodeId; 3] = [N1, N2, N3];
 
 fn replica() -> Replica {
-    let mut replica = Replica::of_three();
-    replica.ok(SwitchFormat { to: 2 });
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(SwitchFormat { to: 2 });
     replica
 }
 
@@ -25,7 +25,7 @@ fn escrowed(replica: &Replica, epoch: u32) -> Vec<KitId> {
 #[test]
 fn kits_are_pinned_once_under_a_name_of_their_own() {
     let mut replica = replica();
-    replica.story([
+    replica.assert_results([
         (kit(40, |_| {}), "kit kit-40"),
         (kit(40, |_| {}), "kit kit-40"),
         (
@@ -57,21 +57,21 @@ fn kits_are_pinned_once_under_a_name_of_their_own() {
         (unpin(40), "the kit a5a5a5a5a5a5a5a50000000000000028 does not exist"),
         (kit(40, |kit| kit.threshold = 3), "kit kit-40"),
     ]);
-    let Receipt::Kit(pinned) = replica.ok(kit(42, |_| {})) else { panic!("not a kit") };
+    let Receipt::Kit(pinned) = replica.expect_ok(kit(42, |_| {})) else { panic!("not a kit") };
     assert_eq!(pinned.pinned_at, replica.now, "the log says when");
     for number in 43..49 {
-        replica.ok(kit(number, |_| {}));
+        replica.expect_ok(kit(number, |_| {}));
     }
-    let ninth = replica.no(kit(50, |_| {})).to_string();
+    let ninth = replica.expect_rejection(kit(50, |_| {})).to_string();
     assert_eq!(ninth, "the state does not allow that: 8 kits are pinned already");
 }
 
 #[test]
 fn an_epoch_is_escrowed_until_it_is_over() {
     let mut replica = replica();
-    replica.ok(kit(40, |_| {}));
-    replica.ok(kit(41, |_| {}));
-    replica.story([
+    replica.expect_ok(kit(40, |_| {}));
+    replica.expect_ok(kit(41, |_| {}));
+    replica.assert_results([
         (
             propose_escrowed(2, &ALL, &[49]),
             "the kit a5a5a5a5a5a5a5a50000000000000031 does not exist",
@@ -89,7 +89,7 @@ fn an_epoch_is_escrowed_until_it_is_over() {
     assert!(escrowed(&replica, 2).is_empty(), "it was abandoned");
     let both = [40, 41].map(|number| KitId(id(number)));
     assert_eq!(escrowed(&replica, 3), both, "that a dropped kit has it is not forgotten");
-    replica.story([
+    replica.assert_results([
         (propose_escrowed(4, &ALL, &[40]), "epoch 4 Distributing"),
         (acknowledge(4, N1), "epoch 4 Distributing"),
         (acknowledge(4, N2), "epoch 4 Active"),

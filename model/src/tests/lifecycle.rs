@@ -3,12 +3,12 @@
 use model_types::{Algorithm, KeyId, Namespace, Operation, Origin, Purpose, Span, State, Version};
 use proptest::prelude::*;
 
-use super::audit::{audited, caller, decided};
+use super::audit::{audited, caller, encrypt_batch};
 use super::changes::*;
 use super::replica::{Replica, plan};
 use crate::*;
 
-const NONE: LifePatch = LifePatch {
+const NONE: LifecyclePatch = LifecyclePatch {
     activate_at: Edit::Keep,
     deactivate_at: Edit::Keep,
     expires_at: Edit::Keep,
@@ -24,10 +24,10 @@ const NONE: LifePatch = LifePatch {
 };
 
 fn hours(count: u64) -> Edit<model_types::Time> {
-    Edit::Set(BEGIN.plus(Span::from_hours(count)))
+    Edit::Set(START_TIME.plus(Span::from_hours(count)))
 }
 
-fn with(name: &str, life: LifePatch, alter: impl FnOnce(&mut CreateKey)) -> Change {
+fn with(name: &str, life: LifecyclePatch, alter: impl FnOnce(&mut CreateKey)) -> Change {
     let mut key = new_key(name);
     alter(&mut key);
     CreateKeyWith { key, life }.into()
@@ -37,16 +37,16 @@ fn external(name: &str) -> Change {
     create(name, |key| key.traits.origin = Origin::External)
 }
 
-fn amend(name: &str, life: LifePatch) -> Change {
+fn amend(name: &str, life: LifecyclePatch) -> Change {
     AmendKey { target: target(name), patch: KeyPatch::default(), life }.into()
 }
 
-fn step(name: &str, version: Option<Version>, step: Step) -> Change {
+fn step(name: &str, version: Option<Version>, step: LifecycleStep) -> Change {
     TakeStep { target: target(name), version, step }.into()
 }
 
-fn compromise() -> Step {
-    Step::Compromise { occurred_at: None, reason: "r".repeat(256) }
+fn compromise() -> LifecycleStep {
+    LifecycleStep::Compromise { occurred_at: None, reason: "r".repeat(256) }
 }
 
 fn primary(name: &str, version: Version) -> Change {
@@ -67,8 +67,10 @@ fn import(
     version: Version,
     expires_at: Edit<model_types::Time>,
 ) -> Change {
-    let imported =
-        Imported { fingerprint: [version.0.to_le_bytes()[0]; 32], expires_at: expires_at.value() };
+    let imported = ImportMetadata {
+        fingerprint: [version.0.to_le_bytes()[0]; 32],
+        expires_at: expires_at.value(),
+    };
     let import_key = KeyId(id(number));
     ImportMaterial { target: target(name), import_key, version, wrapped: wrapped(1), imported }
         .into()
@@ -77,7 +79,7 @@ fn import(
 fn backup(replica: &Replica, name: &str) -> RestoreKey {
     let key = replica.key(name);
     let versions = view::versions(&replica.records, key.id, None, 99).unwrap();
-    let versions = versions.into_iter().map(|held| (held, Usage::default())).collect();
+    let versions = versions.into_iter().map(|stored| (stored, Usage::default())).collect();
     RestoreKey {
         usage: view::key_usage(&replica.records, key.id).unwrap(),
         key,
@@ -87,20 +89,24 @@ fn backup(replica: &Replica, name: &str) -> RestoreKey {
 }
 
 fn state(replica: &Replica, name: &str) -> State {
-    replica.key(name).state.word()
+    replica.key(name).state.kind()
 }
 
 /// Applies every type of key lifecycle change, for the golden files.
-pub(super) fn life() -> (Replica, Vec<Command>) {
+pub(super) fn history() -> (Replica, Vec<Command>) {
     let (mut replica, mut elsewhere) = (audited(), audited());
-    elsewhere.ok(create("r", |_| {}));
+    elsewhere.expect_ok(create("r", |_| {}));
     let (settings, kek, safeguards, audit) = Default::default();
     let others =
         PatchAuditSettings { others: PatchSafeguards { settings, kek, safeguards }, audit };
     let keys =
         KeySettingsPatch { min_rotation_period: Edit::Set(MINUTE), ..KeySettingsPatch::default() };
-    let dated =
-        LifePatch { deactivate_at: hours(2), expires_at: hours(3), uses_max: Edit::Set(9), ..NONE };
+    let dated = LifecyclePatch {
+        deactivate_at: hours(2),
+        expires_at: hours(3),
+        uses_max: Edit::Set(9),
+        ..NONE
+    };
     let changes = [
         with("a", dated, |key| {
             (key.algorithm, key.purpose) = (Algorithm::MlDsa65, Purpose::SignVerify);
@@ -108,7 +114,7 @@ pub(super) fn life() -> (Replica, Vec<Command>) {
         }),
         rotate("a", 1),
         primary("a", V1),
-        amend("a", LifePatch { bytes_max: Edit::Set(5), expires_at: Edit::Clear, ..NONE }),
+        amend("a", LifecyclePatch { bytes_max: Edit::Set(5), expires_at: Edit::Clear, ..NONE }),
         step("a", Some(V2), compromise()),
         StoreChain { target: target("a"), version: V1, chain: vec![3; 40] }.into(),
         external("e"),
@@ -121,56 +127,56 @@ pub(super) fn life() -> (Replica, Vec<Command>) {
     for command in &told {
         replica.run(command).unwrap();
     }
-    replica.pass(MINUTE);
+    replica.advance_time(MINUTE);
     (replica, told)
 }
 
 #[test]
-fn nothing_of_it_is_taken_before_its_format() {
-    let mut replica = Replica::of_three();
-    replica.ok(SwitchFormat { to: 3 });
+fn lifecycle_changes_require_format_4() {
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(SwitchFormat { to: 3 });
     let pair = create("p", |key| {
         (key.algorithm, key.purpose) = (Algorithm::EcdsaP256, Purpose::SignVerify);
     });
     let new =
-        life().1.into_iter().map(|command| command.change).filter(|it| it.name() != "RotateKey");
+        history().1.into_iter().map(|command| command.change).filter(|it| it.name() != "RotateKey");
     for change in new.chain([pair]) {
-        assert_eq!(replica.no(change), Reject::NeedsFormat { needed: 4, current: 3 });
+        assert_eq!(replica.expect_rejection(change), Reject::NeedsFormat { needed: 4, current: 3 });
     }
 }
 
 proptest! {
     #[test]
-    fn every_step_is_answered_as_the_table_says(
+    fn transitions_follow_the_lifecycle_table(
         begin in 0..3_u8,
         walk in proptest::collection::vec((0..8_usize, any::<bool>()), 1..24),
     ) {
         let mut replica = audited();
-        replica.ok(match begin {
+        replica.expect_ok(match begin {
             0 => create("a", |_| {}),
-            1 => with("a", LifePatch { activate_at: hours(9), ..NONE }, |_| {}),
+            1 => with("a", LifecyclePatch { activate_at: hours(9), ..NONE }, |_| {}),
             _ => external("a"),
         });
-        let at = BEGIN.plus(DAY);
+        let at = START_TIME.plus(DAY);
         let steps = [
-            Step::Activate, Step::Suspend, Step::Enable, Step::Disable, Step::Deactivate, compromise(),
-            Step::ScheduleDestruction { at }, Step::CancelDestruction,
+            LifecycleStep::Activate, LifecycleStep::Suspend, LifecycleStep::Enable, LifecycleStep::Disable, LifecycleStep::Deactivate, compromise(),
+            LifecycleStep::ScheduleDestruction { at }, LifecycleStep::CancelDestruction,
         ];
         for (number, of_version) in walk {
             let of = |replica: &Replica| {
                 let (key, held) = (replica.key("a"), replica.version("a", V1));
-                if of_version { (held.state.word(), held.phase) } else { (key.state.word(), key.life.phase) }
+                if of_version { (held.state.kind(), held.phase) } else { (key.state.kind(), key.life.phase) }
             };
             let ((before, phase), next) = (of(&replica), &steps[number]);
             let is_allowed = before.allows(next.operation())
                 && (!of_version || state(&replica, "a").allows(Operation::Maintain));
-            let answer = replica.tell(step("a", of_version.then_some(V1), next.clone()));
+            let answer = replica.submit(step("a", of_version.then_some(V1), next.clone()));
             prop_assert_eq!(answer.as_ref().map(drop).map_err(Reject::code), if is_allowed { Ok(()) } else { Err("wrong_state") });
             let (after, later) = of(&replica);
             prop_assert!(phase.compromise().is_none() || later == phase, "a compromise is permanent");
             prop_assert!(after != State::Enabled || later == Phase::Active);
             let is_looser = |operation| after.allows(operation) && !before.allows(operation);
-            let may_loosen = matches!(next, Step::Enable | Step::Activate);
+            let may_loosen = matches!(next, LifecycleStep::Enable | LifecycleStep::Activate);
             prop_assert!(may_loosen || !(is_looser(Operation::Protect) || is_looser(Operation::Process)));
         }
     }
@@ -179,34 +185,38 @@ proptest! {
 #[test]
 fn dates_activate_deactivate_and_destroy() {
     let mut replica = audited();
-    let dates =
-        LifePatch { activate_at: hours(1), deactivate_at: hours(2), expires_at: hours(3), ..NONE };
+    let dates = LifecyclePatch {
+        activate_at: hours(1),
+        deactivate_at: hours(2),
+        expires_at: hours(3),
+        ..NONE
+    };
     replica.by = caller();
-    replica.story([
+    replica.assert_results([
         (with("a", dates, |_| {}), "pre_active, v1"),
         (with("p", dates, |key| key.deletion_protection = true), "pre_active, v1"),
         (
-            amend("a", LifePatch { expires_at: hours(2), ..NONE }),
+            amend("a", LifecyclePatch { expires_at: hours(2), ..NONE }),
             "`expires_at` can only be moved to a later time, or be removed with `null`",
         ),
         (
-            with("b", LifePatch { expires_at: hours(0), ..NONE }, |_| {}),
+            with("b", LifecyclePatch { expires_at: hours(0), ..NONE }, |_| {}),
             "`expires_at` must be in the future",
         ),
         (
-            amend("k", LifePatch { deactivate_at: hours(0), ..NONE }),
+            amend("k", LifecyclePatch { deactivate_at: hours(0), ..NONE }),
             "`deactivate_at` must be in the future",
         ),
     ]);
     for expected in [State::Enabled, State::Deactivated, State::Destroyed] {
-        let foreseen = replica.key("p").at(replica.now.plus(HOUR)).state;
-        replica.pass(HOUR);
+        let foreseen = replica.key("p").as_of(replica.now.plus(HOUR)).state;
+        replica.advance_time(HOUR);
         assert_eq!((state(&replica, "a"), replica.key("p").state), (expected, foreseen));
     }
     assert_eq!(replica.version("a", V1).wrapped, None);
     assert!(replica.version("p", V1).wrapped.is_some(), "no date gets past the protection");
     assert_eq!(state(&replica, "p"), State::Disabled);
-    replica.story([(enable("p"), "deactivated, v1")]);
+    replica.assert_results([(enable("p"), "deactivated, v1")]);
     let transitions = view::transitions(&replica.records, &replica.key("p")).unwrap();
     let told: Vec<_> = transitions.iter().map(|it| (it.state, it.by.clone())).collect();
     let expected = [
@@ -223,16 +233,16 @@ fn dates_activate_deactivate_and_destroy() {
 fn the_last_sixteen_transitions_stay() {
     let mut replica = audited();
     for _ in 0..10 {
-        replica.story([(disable("k"), "disabled, v1"), (enable("k"), "enabled, v1")]);
+        replica.assert_results([(disable("k"), "disabled, v1"), (enable("k"), "enabled, v1")]);
     }
     let transitions = view::transitions(&replica.records, &replica.key("k")).unwrap();
     assert_eq!((transitions.len(), transitions[15].revision), (16, replica.key("k").revision));
 }
 
 #[test]
-fn the_fullest_key_can_still_be_compromised() {
+fn largest_key_record_has_room_for_a_compromise() {
     let mut replica = audited();
-    let all = LifePatch {
+    let all = LifecyclePatch {
         deactivate_at: hours(8),
         expires_at: hours(9),
         uses_max: Edit::Set(u64::MAX),
@@ -241,58 +251,64 @@ fn the_fullest_key_can_still_be_compromised() {
     };
     let name = key_name(&"n".repeat(128));
     replica.by = caller();
-    replica.ok(with("a", all, |key| {
+    replica.expect_ok(with("a", all, |key| {
         (key.name, key.description) = (name.clone(), "d".repeat(1_024));
         key.labels =
             (0..16).map(|n| (label(&format!("{n:063}")), label(&"v".repeat(63)))).collect();
     }));
-    replica.story([(step(&name, None, compromise()), "compromised, v1")]);
+    replica.assert_results([(step(&name, None, compromise()), "compromised, v1")]);
 }
 
 #[test]
 fn a_chosen_primary_stays_until_the_next_rotation_and_replaced_ones_retire() {
     let mut replica = audited();
-    let life = LifePatch { retire_after: Edit::Set(HOUR), jitter: Edit::Set(HOUR), ..NONE };
-    replica.story([
+    let life = LifecyclePatch { retire_after: Edit::Set(HOUR), jitter: Edit::Set(HOUR), ..NONE };
+    replica.assert_results([
         (with("a", life, |key| key.rotation_period = Some(DAY)), "enabled, v1"),
         (rotate("a", 1), "enabled, v2"),
         (primary("a", V1), "enabled, v1"),
         (
-            amend("a", LifePatch { decrypt_from: Edit::Set(V2), ..NONE }),
+            amend("a", LifecyclePatch { decrypt_from: Edit::Set(V2), ..NONE }),
             "`decrypt_from` must be from 1 to the primary version, 1",
         ),
     ]);
     let next_at = replica.key("a").rotation.unwrap().next_at;
-    assert!((BEGIN.plus(Span::from_hours(23))..BEGIN.plus(DAY)).contains(&next_at), "{next_at:?}");
+    assert!(
+        (START_TIME.plus(Span::from_hours(23))..START_TIME.plus(DAY)).contains(&next_at),
+        "{next_at:?}"
+    );
     let states = |replica: &Replica| [V1, V2].map(|version| replica.version("a", version).state);
-    replica.pass(Span::from_hours(2));
-    replica.story([(rotate("a", 1), "the latest version is 2"), (rotate("a", 2), "enabled, v3")]);
-    replica.pass(MINUTE);
-    assert_eq!(states(&replica), [KeyState::Enabled; 2], "the first was primary a minute ago");
-    replica.pass(HOUR);
-    assert_eq!(states(&replica), [KeyState::Disabled; 2]);
-    replica.story([
-        (primary("a", V1), "the state does not allow that: version 1 is disabled: enable it first"),
-        (step("a", Some(V1), Step::Enable), "v1 enabled"),
+    replica.advance_time(Span::from_hours(2));
+    replica.assert_results([
+        (rotate("a", 1), "the latest version is 2"),
+        (rotate("a", 2), "enabled, v3"),
     ]);
-    replica.pass(Span::from_hours(2));
+    replica.advance_time(MINUTE);
+    assert_eq!(states(&replica), [KeyState::Enabled; 2], "the first was primary a minute ago");
+    replica.advance_time(HOUR);
+    assert_eq!(states(&replica), [KeyState::Disabled; 2]);
+    replica.assert_results([
+        (primary("a", V1), "the state does not allow that: version 1 is disabled: enable it first"),
+        (step("a", Some(V1), LifecycleStep::Enable), "v1 enabled"),
+    ]);
+    replica.advance_time(Span::from_hours(2));
     assert_eq!(states(&replica)[0], KeyState::Enabled, "a version is retired once");
 }
 
 #[test]
 fn limits_are_exact_and_count_only_what_protects() {
     let mut replica = audited();
-    let protects = decided(&replica, &[]);
+    let protects = encrypt_batch(&replica, &[]);
     let mut processes = protects.clone();
     (processes.uses[0].versions[0].protected, processes.uses[0].versions[0].protected_bytes) =
         (0, 0);
     let thrice = Uses { uses: vec![protects.uses[0].clone(); 3], ..protects.clone() };
-    replica.story([
-        (amend("k", LifePatch { uses_max: Edit::Set(5), ..NONE }), "enabled, v1"),
+    replica.assert_results([
+        (amend("k", LifecyclePatch { uses_max: Edit::Set(5), ..NONE }), "enabled, v1"),
         (thrice.into(), "[Stands, Stands, LimitReached]"),
         (processes.into(), "[Stands]"),
         (
-            amend("k", LifePatch { uses_max: Edit::Clear, bytes_max: Edit::Set(30), ..NONE }),
+            amend("k", LifecyclePatch { uses_max: Edit::Clear, bytes_max: Edit::Set(30), ..NONE }),
             "enabled, v1",
         ),
         (protects.clone().into(), "[Stands]"),
@@ -300,46 +316,49 @@ fn limits_are_exact_and_count_only_what_protects() {
     ]);
     let id = replica.key("k").id;
     let (all, protected) = (Count { uses: 8, bytes: 40 }, Count { uses: 6, bytes: 30 });
-    let expected = Usage { all, protected, last: Some(BEGIN) };
+    let expected = Usage { all, protected, last: Some(START_TIME) };
     assert_eq!(view::key_usage(&replica.records, id).unwrap(), expected);
     assert_eq!(view::usage(&replica.records, id, V1).unwrap(), expected);
 }
 
 #[test]
-fn what_encrypted_uncounted_is_rotated_once_after_the_switch() {
-    let mut replica = Replica::of_three();
-    replica.ok(create("old", |key| key.algorithm = Algorithm::Aes128Gcm));
-    replica.ok(create("wide", |_| {}));
+fn legacy_keys_rotate_once_after_upgrade() {
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(create("old", |key| key.algorithm = Algorithm::Aes128Gcm));
+    replica.expect_ok(create("wide", |_| {}));
     replica.by = Principal::Cluster;
-    replica.ok(SwitchFormat { to: LIFE_FORMAT });
-    replica.ok(create("new", |key| key.algorithm = Algorithm::Aes128Gcm));
+    replica.expect_ok(SwitchFormat { to: LIFECYCLE_FORMAT });
+    replica.expect_ok(create("new", |key| key.algorithm = Algorithm::Aes128Gcm));
     let due = |replica: &Replica| view::rotations_due(&replica.records, replica.now, 9).unwrap();
-    assert!(view::has_dates_due(&replica.records, replica.now).unwrap());
-    replica.pass(MINUTE);
+    assert!(view::has_transitions_due(&replica.records, replica.now).unwrap());
+    replica.advance_time(MINUTE);
     assert_eq!(due(&replica), [replica.key("old").id]);
-    replica.story([
+    replica.assert_results([
         (rotate("old", 1), "enabled, v2"),
         (
             primary("old", V1),
             "the state does not allow that: version 1 has reached the safe limit of encrypted messages",
         ),
     ]);
-    replica.pass(MINUTE);
+    replica.advance_time(MINUTE);
     assert_eq!(
-        (due(&replica), view::has_dates_due(&replica.records, replica.now).unwrap()),
+        (due(&replica), view::has_transitions_due(&replica.records, replica.now).unwrap()),
         (vec![], false)
     );
 }
 
 #[test]
-fn an_import_key_is_good_once_and_material_expires() {
+fn import_key_is_single_use_and_material_expires() {
     let mut replica = audited();
     let other = "the material does not match the key, or the import key was already used";
-    replica.story([(external("e"), "pending_import, v1"), (external("f"), "pending_import, v1")]);
+    replica.assert_results([
+        (external("e"), "pending_import, v1"),
+        (external("f"), "pending_import, v1"),
+    ]);
     for number in 70..74 {
-        replica.ok(begin_import("e", number));
+        replica.expect_ok(begin_import("e", number));
     }
-    replica.story([
+    replica.assert_results([
         (import("f", 70, V1, Edit::Keep), other),
         (import("e", 70, V1, hours(2)), "enabled, v1"),
         (import("e", 70, V1, hours(2)), other),
@@ -352,18 +371,18 @@ fn an_import_key_is_good_once_and_material_expires() {
             "an imported key cannot be rotated by the cluster: import with `new_version`",
         ),
     ]);
-    replica.pass(Span::from_hours(2));
-    let held = replica.version("e", V1);
+    replica.advance_time(Span::from_hours(2));
+    let stored = replica.version("e", V1);
     assert_eq!(
-        (state(&replica, "e"), held.wrapped, held.imported.is_some()),
+        (state(&replica, "e"), stored.wrapped, stored.imported.is_some()),
         (State::PendingImport, None, true)
     );
-    replica.story([
+    replica.assert_results([
         (import("e", 71, V1, Edit::Keep), "enabled, v1"),
         (import("e", 72, V2, Edit::Keep), "enabled, v2"),
     ]);
-    replica.pass(DAY);
-    replica.story([(import("e", 73, V2, Edit::Keep), other)]);
+    replica.advance_time(DAY);
+    replica.assert_results([(import("e", 73, V2, Edit::Keep), other)]);
     let own = view::keys(&replica.records, &Namespace::system(), None, 9).unwrap();
     assert_eq!(own.len(), 1, "nothing is left of import keys");
 }
@@ -372,11 +391,11 @@ fn an_import_key_is_good_once_and_material_expires() {
 fn a_restore_adds_and_never_loosens() {
     let mut replica = audited();
     let mut behind = replica.clone();
-    replica.ok(rotate("k", 1));
+    replica.expect_ok(rotate("k", 1));
     let saved = backup(&replica, "k");
     let mut diverged = behind.clone();
-    behind.story([
-        (step("k", Some(V1), Step::Suspend), "v1 suspended"),
+    behind.assert_results([
+        (step("k", Some(V1), LifecycleStep::Suspend), "v1 suspended"),
         (disable("k"), "disabled, v1"),
         (
             RestoreKey { is_of_lineage: false, ..saved.clone() }.into(),
@@ -385,15 +404,15 @@ fn a_restore_adds_and_never_loosens() {
         (saved.clone().into(), "disabled, v2"),
     ]);
     assert_eq!(behind.version("k", V1).state, KeyState::Suspended);
-    diverged.pass(MINUTE);
-    diverged.story([
+    diverged.advance_time(MINUTE);
+    diverged.assert_results([
         (rotate("k", 1), "enabled, v2"),
         (saved.clone().into(), "the key of the backup, with another version 2, exists already"),
     ]);
-    replica.ok(schedule_destruction("k", None));
-    replica.pass(DAY);
+    replica.expect_ok(schedule_destruction("k", None));
+    replica.advance_time(DAY);
     assert!(matches!(
-        replica.no(saved),
+        replica.expect_rejection(saved),
         Reject::WrongKeyState { state: KeyState::Destroyed { .. } }
     ));
 }
@@ -403,25 +422,25 @@ fn material_that_has_expired_in_a_backup_is_not_restored() {
     let mut replica = audited();
     let mut other = replica.clone();
     for change in [external("e"), begin_import("e", 70), import("e", 70, V1, hours(2))] {
-        replica.ok(change);
+        replica.expect_ok(change);
     }
     let saved = backup(&replica, "e");
-    other.clone().story([(saved.clone().into(), "enabled, v1")]);
-    other.pass(Span::from_hours(2));
-    other.story([(saved.into(), "pending_import, v1")]);
+    other.clone().assert_results([(saved.clone().into(), "enabled, v1")]);
+    other.advance_time(Span::from_hours(2));
+    other.assert_results([(saved.into(), "pending_import, v1")]);
     assert_eq!(other.version("e", V1).wrapped, None);
 }
 
 #[test]
 fn tombstones_keep_a_restored_cluster_as_strict() {
     let mut replica = audited();
-    replica.ok(rotate("k", 1));
+    replica.expect_ok(rotate("k", 1));
     let mut restored = replica.clone();
-    replica.ok(amend("k", LifePatch { decrypt_from: Edit::Set(V2), ..NONE }));
-    replica.ok(step("k", None, compromise()));
+    replica.expect_ok(amend("k", LifecyclePatch { decrypt_from: Edit::Set(V2), ..NONE }));
+    replica.expect_ok(step("k", None, compromise()));
     let list = view::tombstones(&replica.records, None, 99).unwrap().0;
     let tombstones = Some(Tombstones { cluster: None, index: replica.index, list });
-    restored.succeed(&Plan { tombstones, ..plan(&restored) }).unwrap();
+    restored.create_successor(&SuccessionPlan { tombstones, ..plan(&restored) }).unwrap();
     assert_eq!(restored.key("k").state, KeyState::Compromised);
     assert_eq!(restored.version("k", V1).state, KeyState::Disabled);
 }
@@ -429,11 +448,11 @@ fn tombstones_keep_a_restored_cluster_as_strict() {
 #[test]
 fn a_chain_is_kept_in_parts_and_ends_with_its_version() {
     let mut replica = audited();
-    replica.ok(rotate("k", 1));
+    replica.expect_ok(rotate("k", 1));
     let store = |version, bytes| {
         Change::from(StoreChain { target: target("k"), version, chain: vec![1; bytes] })
     };
-    replica.story([
+    replica.assert_results([
         (
             store(V1, 28_001),
             "the certificates have 28001 bytes in DER, but must have at most 28000",
@@ -451,7 +470,7 @@ fn a_chain_is_kept_in_parts_and_ends_with_its_version() {
         [0, 1, 2].map(|after| next(&replica, after)),
         [Some((V1, 3_501)), Some((V2, 28_000)), None]
     );
-    replica.ok(schedule_destruction("k", None));
-    replica.pass(DAY);
+    replica.expect_ok(schedule_destruction("k", None));
+    replica.advance_time(DAY);
     assert_eq!(next(&replica, 0), None);
 }

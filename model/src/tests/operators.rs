@@ -1,7 +1,7 @@
 //! Tests of replacing the set of operators.
 
 use model_types::Lineage;
-use trust::{KitStatement, Operators, OperatorsLink, OperatorsStatement, Statement};
+use trust::{KitStatement, MemberStatement, Operators, OperatorsLink, OperatorsStatement};
 
 use super::changes::*;
 use super::replica::*;
@@ -15,15 +15,21 @@ pub(super) fn hand_over(
     let records = &replica.records;
     let members = view::present_members(records).unwrap().into_iter();
     let kits = view::kits(records).unwrap();
-    let kits =
-        kits.iter().map(|kit| OperatorsStatement::vouch(KitStatement::VOUCHED, &kit.statement));
+    let kits = kits.iter().map(|kit| {
+        OperatorsStatement::endorsement_digest(KitStatement::ENDORSEMENT_LABEL, &kit.statement)
+    });
     let mut statement = OperatorsStatement {
         lineage: Lineage(id(2)),
         number,
         before: view::cluster(records).unwrap().unwrap().operators,
         after: Operators { keys: vec![[20; 32], [21; 32], [22; 32]], threshold: 2 },
         vouched: members
-            .map(|member| OperatorsStatement::vouch(Statement::VOUCHED, &member.statement))
+            .map(|member| {
+                OperatorsStatement::endorsement_digest(
+                    MemberStatement::ENDORSEMENT_LABEL,
+                    &member.statement,
+                )
+            })
             .chain(kits)
             .collect(),
     };
@@ -33,12 +39,12 @@ pub(super) fn hand_over(
 }
 
 #[test]
-fn operators_hand_over_and_nobody_is_left_out() {
-    let mut replica = Replica::of_three();
-    replica.ok(SwitchFormat { to: 3 });
-    replica.ok(kit(40, |_| {}));
-    replica.ok(grant(1, |_| {}));
-    let anew = "the state does not allow that: the operators have changed in the meantime: prepare the \
+fn new_operators_must_endorse_all_members_and_kits() {
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(SwitchFormat { to: 3 });
+    replica.expect_ok(kit(40, |_| {}));
+    replica.expect_ok(grant(1, |_| {}));
+    let outdated = "the state does not allow that: the operators have changed in the meantime: prepare the \
          change again";
     let left_out = |number| {
         let node = format!("node {number} is not in the statement: prepare it again");
@@ -50,8 +56,8 @@ fn operators_hand_over_and_nobody_is_left_out() {
             (|statement| statement.lineage = Lineage(id(9))) as fn(&mut OperatorsStatement),
             "the statement is for another lineage".to_owned(),
         ),
-        (|statement| statement.number = 2, anew.into()),
-        (|statement| statement.before.threshold = 2, anew.into()),
+        (|statement| statement.number = 2, outdated.into()),
+        (|statement| statement.before.threshold = 2, outdated.into()),
         (|statement| statement.after.threshold = 4, "the threshold must be from 1 to the number of operator keys, got 4 of 3".into()),
         (|statement| statement.vouched.clear(), left_out(1)),
         (|statement| statement.vouched[2] = [0; 32], left_out(3)),
@@ -61,15 +67,15 @@ fn operators_hand_over_and_nobody_is_left_out() {
                 .into(),
         ),
     ] {
-        let told = change(&replica, with);
-        assert_eq!(text(&replica.tell(told)), expected);
+        let rotation = change(&replica, with);
+        assert_eq!(summarize(&replica.submit(rotation)), expected);
     }
-    replica.ok(hand_over(&replica, 1, |_| {}));
+    replica.expect_ok(hand_over(&replica, 1, |_| {}));
     let cluster = view::cluster(&replica.records).unwrap().unwrap();
     assert_eq!((cluster.operators.threshold, cluster.revision.0), (2, replica.index));
     assert!(view::grant(&replica.records, model_types::TokenId(id(1))).unwrap().is_none());
     let again = hand_over(&replica, 1, |_| {});
-    assert_eq!(text(&replica.tell(again)), anew);
-    replica.ok(hand_over(&replica, 2, |statement| statement.after.threshold = 3));
+    assert_eq!(summarize(&replica.submit(again)), outdated);
+    replica.expect_ok(hand_over(&replica, 2, |statement| statement.after.threshold = 3));
     assert_eq!(view::operators_links(&replica.records).unwrap().len(), 2);
 }

@@ -14,23 +14,23 @@ use crate::{
     AuthorityChange, CancelKeyDestruction, CancelVersionDestruction, Change, ClusterChange,
     Command, DisableKey, DisableVersion, DropKit, Effects, EnableKey, EnableVersion, EpochState,
     EvictLost, ExposureChange, ForgetEpoch, JoinChange, KekChange, KekPolicyPatch, KeyChange,
-    KeyPatch, KitChange, MemberChange, MoveMember, NextVersion, PatchKekPolicy, PatchSettings,
-    Principal, ProposeEscrowedEpoch, Receipt, Reject, RetireEpoch, RevokeToken, Rewrap,
-    RewrappedVersion, RotateExposed, RotateKey, ScheduleKeyDestruction, ScheduleVersionDestruction,
-    SetStanding, SettingsPatch, Standing, SuccessionChange, SwitchFormat, Tick, UpdateKey, Wrapped,
-    apply, view,
+    KeyPatch, KitChange, MemberChange, MembershipState, MoveMember, NextVersion, PatchKekPolicy,
+    PatchSettings, Principal, ProposeEscrowedEpoch, Receipt, Reject, RetireEpoch, RevokeToken,
+    Rewrap, RewrappedVersion, RotateExposed, RotateKey, ScheduleKeyDestruction,
+    ScheduleVersionDestruction, SetStanding, SettingsPatch, SuccessionChange, SwitchFormat, Tick,
+    UpdateKey, WrappedMaterial, apply, view,
 };
 
 /// Random bytes from which a test command is derived. They select from small pools of names and
 /// ids, so that commands interact.
-pub(super) type Dice = [u8; 6];
+pub(super) type CommandSeed = [u8; 6];
 
 pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
 
-fn change(replica: &Replica, dice: Dice) -> Change {
-    let [kind, a, b, c, d, _] = dice.map(u64::from);
+fn change(replica: &Replica, seed: CommandSeed) -> Change {
+    let [kind, a, b, c, d, _] = seed.map(u64::from);
     let small = |number: u64| u32::try_from(number).expect("a die is small");
-    let name = NAMES[usize::from(dice[1]) % 3];
+    let name = NAMES[usize::from(seed[1]) % 3];
     let key = view::key(&replica.records, &model_types::Namespace::default(), name).unwrap();
     let primary = key.as_ref().map_or(1, |key| key.primary.0);
     let cluster = view::cluster(&replica.records).unwrap().expect("it was initialised");
@@ -54,13 +54,13 @@ fn change(replica: &Replica, dice: Dice) -> Change {
                 new.wrapped = wrapped(epoch);
                 new.rotation_period = (b % 2 == 0).then_some(Span((1 + b) * HOUR.0));
                 new.deletion_protection = c % 7 == 0;
-                new.description = "d".repeat(usize::from(dice[4]) * 4);
+                new.description = "d".repeat(usize::from(seed[4]) * 4);
             })
         }
         2 => Change::from(UpdateKey {
             target,
             patch: KeyPatch {
-                description: (b % 2 == 0).then(|| "x".repeat(usize::from(dice[3]) * 20)),
+                description: (b % 2 == 0).then(|| "x".repeat(usize::from(seed[3]) * 20)),
                 labels: (0..c % 9)
                     .map(|n| {
                         (
@@ -100,18 +100,19 @@ fn change(replica: &Replica, dice: Dice) -> Change {
             token.uses = small(b % 3);
             token.ttl = Span(c * MINUTE.0);
         }),
-        19 => ask([1, 30, 31][usize::from(dice[2]) % 3], 2 + a % 5, |_| {}),
-        20 => match view::joins(&replica.records).unwrap().get(usize::from(dice[2]) % 4) {
+        19 => request_join([1, 30, 31][usize::from(seed[2]) % 3], 2 + a % 5, |_| {}),
+        20 => match view::joins(&replica.records).unwrap().get(usize::from(seed[2]) % 4) {
             Some(join) => approve(&join.statement),
             None => approve(&statement(9)),
         },
         21 => {
-            let standings = [Standing::Admitted, Standing::Cordoned, Standing::Removed];
-            Change::from(SetStanding { node, standing: standings[usize::from(dice[2]) % 3] })
+            let standings =
+                [MembershipState::Admitted, MembershipState::Cordoned, MembershipState::Removed];
+            Change::from(SetStanding { node, standing: standings[usize::from(seed[2]) % 3] })
         }
         22 => Change::from(MoveMember {
             node,
-            api_address: "a".repeat(usize::from(dice[2]) * 20),
+            api_address: "a".repeat(usize::from(seed[2]) * 20),
             peer_address: "p".into(),
             zone: None,
         }),
@@ -123,11 +124,12 @@ fn change(replica: &Replica, dice: Dice) -> Change {
         28 => {
             let outgoing = view::epochs(&replica.records).unwrap().into_iter().find(|epoch| {
                 epoch.epoch.0 != active
-                    && view::count_under(&replica.records, epoch.epoch).unwrap() > 0
+                    && view::count_under_epoch(&replica.records, epoch.epoch).unwrap() > 0
             });
             let from = outgoing.map_or(Epoch(small(b % 6)), |epoch| epoch.epoch);
             let found =
-                view::under(&replica.records, from, None, 2 + usize::from(dice[2])).unwrap();
+                view::versions_under_epoch(&replica.records, from, None, 2 + usize::from(seed[2]))
+                    .unwrap();
             let item = |(key, version)| RewrappedVersion { key, version, wrapped: wrapped(epoch) };
             Change::from(Rewrap { from, items: found.into_iter().map(item).collect() })
         }
@@ -185,25 +187,25 @@ fn change(replica: &Replica, dice: Dice) -> Change {
     }
 }
 
-pub(super) fn command(replica: &mut Replica, dice: Dice) -> Command {
-    let change = change(replica, dice);
+pub(super) fn command(replica: &mut Replica, seed: CommandSeed) -> Command {
+    let change = change(replica, seed);
     let log = view::now(&replica.records).unwrap();
-    replica.now = Time(log.0 + u64::from(dice[5]) * 300 - 15_000);
+    replica.now = Time(log.0 + u64::from(seed[5]) * 300 - 15_000);
     let mut command = replica.command(change);
-    match dice[5] % 4 {
+    match seed[5] % 4 {
         0 => command.by = Principal::Cluster,
-        1 => command.by = Principal::Recorded("token:bob".into()),
+        1 => command.by = Principal::Unrecognized("token:bob".into()),
         _ => {}
     }
-    if dice[5].is_multiple_of(3) {
-        command.idempotency = Some(named(NAMES[usize::from(dice[4]) % 3], dice[3] % 2));
+    if seed[5].is_multiple_of(3) {
+        command.idempotency = Some(idempotency_key(NAMES[usize::from(seed[4]) % 3], seed[3] % 2));
     }
     command
 }
 
 /// Returns the records that repeating a cluster-initiated change must not modify: all except the
 /// deduplication records, which may expire, and the cluster record, whose revision changes.
-fn lasting(records: &Map) -> Map {
+fn stable_records(records: &Map) -> Map {
     let memory = |record: &[u8]| (10..=13).contains(&record[0]) || record[0] == 17;
     records
         .iter()
@@ -236,7 +238,7 @@ fn compares_and_sets(change: &Change) -> bool {
 
 /// Returns all wrapped key material in a change. The match is exhaustive so that new changes must
 /// be added here.
-fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
+fn blobs(change: &mut Change) -> Vec<&mut WrappedMaterial> {
     match change {
         Change::Audit(crate::AuditChange::AddAuditKey(it)) => vec![&mut it.key.wrapped],
         Change::Cluster(change) => match change {
@@ -259,7 +261,7 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
             KeyChange::BeginImport(it) => vec![&mut it.import_key.wrapped],
             KeyChange::ImportMaterial(it) => vec![&mut it.wrapped],
             KeyChange::RestoreKey(it) => {
-                it.versions.iter_mut().flat_map(|(held, _)| &mut held.wrapped).collect()
+                it.versions.iter_mut().flat_map(|(stored, _)| &mut stored.wrapped).collect()
             }
             KeyChange::UpdateKey(_)
             | KeyChange::AmendKey(_)
@@ -331,18 +333,18 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
 /// Every change must reject key material that is not wrapped under the active KEK epoch, or a KEK
 /// rotation could miss that material.
 #[test]
-fn a_blob_under_another_epoch_is_refused_whatever_brings_it() {
+fn every_change_rejects_material_under_an_inactive_epoch() {
     let lives = [
         (Replica::empty(), samples::commands()),
-        (samples::life_of_2().0, samples::commands_of_3()),
-        (samples::life_of_2().0, samples::commands_of_enrolment()),
+        (samples::format_2_history().0, samples::format_3_commands()),
+        (samples::format_2_history().0, samples::enrolment_commands()),
         (
             {
-                let mut replica = samples::life_of_2().0;
-                replica.succeed(&plan(&replica)).expect("it is succeeded");
+                let mut replica = samples::format_2_history().0;
+                replica.create_successor(&plan(&replica)).expect("it is succeeded");
                 replica
             },
-            samples::commands_of_an_heir(),
+            samples::successor_commands(),
         ),
     ];
     let mut brought = std::collections::BTreeSet::new();
@@ -386,19 +388,19 @@ proptest! {
 
     #[test]
     fn every_invariant_survives_every_sequence(
-        story in proptest::collection::vec(any::<Dice>(), 1..80),
+        story in proptest::collection::vec(any::<CommandSeed>(), 1..80),
     ) {
-        let mut replica = Replica::of_three();
+        let mut replica = Replica::three_nodes();
         let to = u16::try_from(1 + story.len() % 3).expect("it is small");
-        replica.ok(SwitchFormat { to });
+        replica.expect_ok(SwitchFormat { to });
         for name in NAMES {
-            replica.ok(create(name, |_| {}));
+            replica.expect_ok(create(name, |_| {}));
         }
         for dice in story {
             let command = command(&mut replica, dice);
             let mut other = replica.clone();
             let outcome = replica.run(&command);
-            prop_assert_eq!(&other.run(&through_the_log(&command)), &outcome);
+            prop_assert_eq!(&other.run(&round_trip(&command)), &outcome);
             prop_assert_eq!(&other.records, &replica.records, "replicas agree");
 
             let Ok(answer) = outcome else { continue };
@@ -420,7 +422,7 @@ proptest! {
                     }
                 }
             } else if compares_and_sets(&command.change) {
-                prop_assert_eq!(lasting(&replica.records), lasting(&before), "{:?}", command);
+                prop_assert_eq!(stable_records(&replica.records), stable_records(&before), "{:?}", command);
             }
         }
     }
@@ -428,12 +430,12 @@ proptest! {
     /// A replica accepts or rejects a corrupted command, but never panics.
     #[test]
     fn a_command_of_damaged_bytes_never_panics(
-        dice in any::<Dice>(),
+        dice in any::<CommandSeed>(),
         at in any::<prop::sample::Index>(),
         damage in 1_u8..,
     ) {
-        let mut replica = Replica::of_three();
-        replica.ok(create("a", |_| {}));
+        let mut replica = Replica::three_nodes();
+        replica.expect_ok(create("a", |_| {}));
         let mut bytes = trust::encode(&command(&mut replica, dice));
         let at = at.index(bytes.len());
         bytes[at] ^= damage;

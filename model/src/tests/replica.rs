@@ -7,10 +7,11 @@ use trust::decode;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::at::{self, Due};
+use crate::at::{self, ScheduledAction};
 use crate::{
-    Callers, Cause, Change, Command, EpochState, Initialise, Key, KeyState, KeyVersion, Member,
-    NoSuccession, Outcome, Plan, Principal, Receipt, Records, Reject, Tick, Wraps, apply, view,
+    Change, Command, CredentialHandling, EpochState, Initialise, Key, KeyState, KeyVersion, Member,
+    Outcome, Principal, Receipt, Records, Reject, SuccessionCause, SuccessionError, SuccessionPlan,
+    Tick, WrapCounts, apply, view,
 };
 
 use super::changes::*;
@@ -32,21 +33,21 @@ pub(super) struct Replica {
 
 impl Replica {
     /// A cluster of one voter.
-    pub(super) fn of_one() -> Self {
+    pub(super) fn single_node() -> Self {
         let mut replica = Self::empty();
-        replica.ok(initialise());
+        replica.expect_ok(initialise());
         replica
     }
 
     /// Creates a cluster of three voters that all hold the first KEK.
-    pub(super) fn of_three() -> Self {
+    pub(super) fn three_nodes() -> Self {
         let mut replica = Self::empty();
         let first = Initialise { epoch: new_epoch(1, &[N1, N2, N3]), ..initialise() };
-        replica.ok(first);
-        replica.ok(join_token(1, |_| {}));
+        replica.expect_ok(first);
+        replica.expect_ok(join_token(1, |_| {}));
         for node in [N2, N3] {
             replica.admit(node);
-            replica.ok(acknowledge(1, node));
+            replica.expect_ok(acknowledge(1, node));
         }
         replica
     }
@@ -56,7 +57,7 @@ impl Replica {
             records: Map::new(),
             leaves: Vec::new(),
             index: 0,
-            now: BEGIN,
+            now: START_TIME,
             operations: 0,
             by: alice(),
         }
@@ -64,9 +65,11 @@ impl Replica {
 
     /// Adds a voter by submitting and approving a join request with join token 1.
     pub(super) fn admit(&mut self, node: NodeId) {
-        let Receipt::Join(join) = self.ok(ask(1, node.0, |_| {})) else { panic!("not a join") };
+        let Receipt::Join(join) = self.expect_ok(request_join(1, node.0, |_| {})) else {
+            panic!("not a join")
+        };
         assert_eq!(join.node, node, "ids are given in order");
-        self.ok(approve(&join.statement));
+        self.expect_ok(approve(&join.statement));
     }
 
     pub(super) fn command(&mut self, change: impl Into<Change>) -> Command {
@@ -106,13 +109,16 @@ impl Replica {
             };
         }
         assert!(view::now(&self.records).unwrap() >= before, "the log's time went back");
-        check(&self.records);
+        check_invariants(&self.records);
         outcome
     }
 
     /// Converts the state to that of a restored or recovered cluster, and checks all invariants.
-    pub(super) fn succeed(&mut self, plan: &Plan) -> Result<(), NoSuccession> {
-        let changes = crate::succeed(&self.records, plan)?;
+    pub(super) fn create_successor(
+        &mut self,
+        plan: &SuccessionPlan,
+    ) -> Result<(), SuccessionError> {
+        let changes = crate::create_successor(&self.records, plan)?;
         for (key, change) in changes {
             match change {
                 Some(value) => self.records.insert(key, value),
@@ -120,43 +126,46 @@ impl Replica {
             };
         }
         self.index = plan.revision.0;
-        check(&self.records);
+        check_invariants(&self.records);
         Ok(())
     }
 
-    pub(super) fn tell(&mut self, change: impl Into<Change>) -> Result<Receipt, Reject> {
+    pub(super) fn submit(&mut self, change: impl Into<Change>) -> Result<Receipt, Reject> {
         let change = change.into();
         let command = self.command(change);
         self.run(&command).map(|answer| answer.receipt)
     }
 
     #[track_caller]
-    pub(super) fn ok(&mut self, change: impl Into<Change>) -> Receipt {
+    pub(super) fn expect_ok(&mut self, change: impl Into<Change>) -> Receipt {
         let change = change.into();
-        let said = format!("{change:?}");
-        self.tell(change).unwrap_or_else(|reject| panic!("{reject}: {said}"))
+        let context = format!("{change:?}");
+        self.submit(change).unwrap_or_else(|reject| panic!("{reject}: {context}"))
     }
 
     #[track_caller]
-    pub(super) fn no(&mut self, change: impl Into<Change>) -> Reject {
+    pub(super) fn expect_rejection(&mut self, change: impl Into<Change>) -> Reject {
         let change = change.into();
-        let said = format!("{change:?}");
-        self.tell(change).map_or_else(|reject| reject, |got| panic!("{got:?}: {said}"))
+        let context = format!("{change:?}");
+        self.submit(change).map_or_else(|reject| reject, |got| panic!("{got:?}: {context}"))
     }
 
     /// Advances the replicated clock with a `Tick` that has readings from all voters.
-    pub(super) fn pass(&mut self, span: Span) {
+    pub(super) fn advance_time(&mut self, span: Span) {
         self.now = self.now.plus(span);
         let readings = [N1, N2, N3].map(|node| (node, self.now));
-        self.ok(Tick { readings: readings.into() });
+        self.expect_ok(Tick { readings: readings.into() });
     }
 
     /// Applies each change in order and asserts that its result has the expected summary.
     #[track_caller]
-    pub(super) fn story(&mut self, lines: impl IntoIterator<Item = (Change, &'static str)>) {
+    pub(super) fn assert_results(
+        &mut self,
+        lines: impl IntoIterator<Item = (Change, &'static str)>,
+    ) {
         for (number, (change, expected)) in lines.into_iter().enumerate() {
-            let said = format!("line {number}: {change:?}");
-            assert_eq!(text(&self.tell(change)), expected, "{said}");
+            let context = format!("line {number}: {change:?}");
+            assert_eq!(summarize(&self.submit(change)), expected, "{context}");
         }
     }
 
@@ -175,8 +184,8 @@ impl Replica {
 }
 
 /// Summarizes a result for assertions. Times are shown as hours since the start of the test.
-pub(super) fn text(outcome: &Result<Receipt, Reject>) -> String {
-    let hours = |at: Time| (at.0 - BEGIN.0) / HOUR.0;
+pub(super) fn summarize(outcome: &Result<Receipt, Reject>) -> String {
+    let hours = |at: Time| (at.0 - START_TIME.0) / HOUR.0;
     match outcome {
         Ok(Receipt::Key(key)) => match key.state {
             KeyState::Enabled
@@ -185,13 +194,13 @@ pub(super) fn text(outcome: &Result<Receipt, Reject>) -> String {
             | KeyState::PreActive
             | KeyState::Suspended
             | KeyState::Deactivated
-            | KeyState::Compromised => format!("{}, v{}", key.state.word(), key.primary),
+            | KeyState::Compromised => format!("{}, v{}", key.state.kind(), key.primary),
             KeyState::DestructionScheduled { at } => format!("destroyed in {}h", hours(at)),
             KeyState::Destroyed { .. } => "destroyed".into(),
         },
         Ok(Receipt::Version { version, .. }) => match version.state.destroy_at() {
             Some(at) => format!("v{} destroyed in {}h", version.version, hours(at)),
-            None => format!("v{} {}", version.version, version.state.word()),
+            None => format!("v{} {}", version.version, version.state.kind()),
         },
         Ok(Receipt::Epoch(epoch)) => format!("epoch {} {:?}", epoch.epoch, epoch.state),
         Ok(Receipt::Rewrapped(count)) => format!("rewrapped {count}"),
@@ -214,25 +223,33 @@ pub(super) fn text(outcome: &Result<Receipt, Reject>) -> String {
 }
 
 /// Asserts the invariants that the records must satisfy after every command.
-pub(super) fn check(records: &Map) {
+pub(super) fn check_invariants(records: &Map) {
     let mut under = BTreeMap::<Epoch, BTreeSet<(KeyId, Version)>>::new();
-    let (mut dying, mut dying_versions, mut rotating) = Default::default();
+    let (mut destructions, mut version_destructions, mut rotating) = Default::default();
     for key in view::all_keys(records, None, usize::MAX).unwrap() {
         assert_eq!(view::key_by_id(records, key.id).unwrap().as_ref(), Some(&key));
-        check_key(records, &key, &mut under, &mut dying_versions);
-        queue(&mut dying, &mut rotating, &key);
+        check_key(records, &key, &mut under, &mut version_destructions);
+        queue(&mut destructions, &mut rotating, &key);
     }
     let due = |kind| -> BTreeSet<(Time, KeyId, Version)> {
         let found = records.scan(&at::all_due(kind), None, usize::MAX).unwrap();
         found.iter().map(|(record, _)| at::parse_due(record).unwrap()).collect()
     };
     assert_eq!(
-        due(Due::DestroyKey),
-        dying,
+        due(ScheduledAction::DestroyKey),
+        destructions,
         "keys with a scheduled destruction are queued, and no others"
     );
-    assert_eq!(due(Due::DestroyVersion), dying_versions, "versions with one are, and no others");
-    assert_eq!(due(Due::Rotate), rotating, "keys that rotate are queued, and no others");
+    assert_eq!(
+        due(ScheduledAction::DestroyVersion),
+        version_destructions,
+        "versions with one are, and no others"
+    );
+    assert_eq!(
+        due(ScheduledAction::Rotate),
+        rotating,
+        "keys that rotate are queued, and no others"
+    );
 
     check_dates(records, due);
 
@@ -247,10 +264,10 @@ pub(super) fn check(records: &Map) {
     let active = cluster.map(|cluster| cluster.active_epoch);
     for epoch in view::epochs(records).unwrap() {
         let expected = under.remove(&epoch.epoch).unwrap_or_default();
-        let listed = view::under(records, epoch.epoch, None, usize::MAX).unwrap();
+        let listed = view::versions_under_epoch(records, epoch.epoch, None, usize::MAX).unwrap();
         assert_eq!(listed.len(), expected.len(), "none is listed twice");
         assert_eq!(listed.into_iter().collect::<BTreeSet<_>>(), expected, "under {}", epoch.epoch);
-        let counted = view::count_under(records, epoch.epoch).unwrap();
+        let counted = view::count_under_epoch(records, epoch.epoch).unwrap();
         assert_eq!(counted, expected.len() as u64, "counted under {}", epoch.epoch);
         assert_eq!(epoch.state == EpochState::Active, active == Some(epoch.epoch), "one is active");
         let escrow = view::escrow(records, epoch.epoch).unwrap();
@@ -258,7 +275,7 @@ pub(super) fn check(records: &Map) {
             assert!(escrow.is_empty(), "{} is over and escrowed", epoch.epoch);
             assert!(expected.is_empty(), "{} is over and holds nothing", epoch.epoch);
         }
-        let Wraps { all: wraps, moved } = view::wraps(records, epoch.epoch).unwrap();
+        let WrapCounts { all: wraps, moved } = view::wraps(records, epoch.epoch).unwrap();
         assert!(moved <= wraps, "{moved} of {wraps} came from elsewhere");
         assert!(!counts_wraps || wraps >= counted, "{wraps} wraps under {}", epoch.epoch);
         assert!(epoch.state != EpochState::Retired || wraps == 0, "{} is over", epoch.epoch);
@@ -274,7 +291,7 @@ pub(super) fn check(records: &Map) {
     let mut counted = BTreeMap::<Vec<u8>, u64>::new();
     for (record, value) in records {
         assert!(value.len() <= 4096, "{} bytes under {record:02x?}", value.len());
-        let marked = value.windows(MARK.len()).any(|window| window == MARK);
+        let marked = value.windows(WRAPPED_PREFIX.len()).any(|window| window == WRAPPED_PREFIX);
         assert!(!marked || record[0] == VERSION, "wrapped bytes under {record:02x?}");
         match record[0] {
             ANSWERED => {
@@ -289,18 +306,21 @@ pub(super) fn check(records: &Map) {
 }
 
 /// Asserts that the schedule queues contain exactly the dates of all keys and versions.
-fn check_dates(records: &Map, due: impl Fn(Due) -> Queue) {
+fn check_dates(records: &Map, due: impl Fn(ScheduledAction) -> Queue) {
     let (mut dates, mut retirements, mut materials): (Queue, Queue, Queue) = Default::default();
     for key in view::all_keys(records, None, usize::MAX).unwrap() {
-        dates.extend(key.next_date().map(|at| (at, key.id, Version(0))));
+        dates.extend(key.next_transition_at().map(|at| (at, key.id, Version(0))));
         retirements.extend(key.life.retirement.next_at.map(|at| (at, key.id, Version(0))));
-        for held in view::versions(records, key.id, None, usize::MAX).unwrap() {
-            materials.extend(held.material_expires_at().map(|at| (at, key.id, held.version)));
-            assert!(held.wrapped.is_some() || held.state != KeyState::Enabled, "{held:?}");
+        for stored in view::versions(records, key.id, None, usize::MAX).unwrap() {
+            materials.extend(stored.material_expires_at().map(|at| (at, key.id, stored.version)));
+            assert!(stored.wrapped.is_some() || stored.state != KeyState::Enabled, "{stored:?}");
         }
         assert!(key.protect_from() <= key.primary && key.primary <= key.latest(), "{key:?}");
     }
-    assert_eq!([Due::Date, Due::Retire, Due::Material].map(due), [dates, retirements, materials]);
+    assert_eq!(
+        [ScheduledAction::Date, ScheduledAction::Retire, ScheduledAction::Material].map(due),
+        [dates, retirements, materials]
+    );
 }
 
 /// Asserts that every key version exposed by a lost HSM exists, and is counted and listed exactly
@@ -317,11 +337,11 @@ fn check_exposures(records: &Map) {
             after = Some(place);
         }
         assert_eq!(paged, all, "page by page");
-        for view::ExposedPlace { under, key, version } in all {
-            let held = view::version(records, key, version).unwrap().expect("it is there");
-            let wrapped = held.wrapped.as_ref().expect("it has bytes");
+        for view::ExposureCursor { under, key, version } in all {
+            let stored = view::version(records, key, version).unwrap().expect("it is there");
+            let wrapped = stored.wrapped.as_ref().expect("it has bytes");
             assert_eq!(under.is_some(), exposure.epochs.contains(&wrapped.epoch));
-            let since = view::exposed_at(records, &exposures, key, &held).unwrap();
+            let since = view::exposed_at(records, &exposures, key, &stored).unwrap();
             assert!(since.is_some_and(|since| since <= exposure.at), "since {since:?}");
         }
     }
@@ -337,26 +357,26 @@ fn check_key(
     records: &Map,
     key: &Key,
     under: &mut BTreeMap<Epoch, BTreeSet<(KeyId, Version)>>,
-    dying: &mut Queue,
+    destructions: &mut Queue,
 ) {
     let versions = view::versions(records, key.id, None, 1_000).unwrap();
-    let numbers: Vec<u32> = versions.iter().map(|held| held.version.0).collect();
+    let numbers: Vec<u32> = versions.iter().map(|stored| stored.version.0).collect();
     assert_eq!(numbers, (1..=key.latest().0).collect::<Vec<_>>(), "up to the latest, no gap");
-    for held in versions {
-        assert!(held.revision <= key.revision, "a version's change changes its key");
-        if let Some(wrapped) = held.wrapped.as_ref() {
-            assert!(wrapped.blob.starts_with(MARK), "the bytes are whole");
+    for stored in versions {
+        assert!(stored.revision <= key.revision, "a version's change changes its key");
+        if let Some(wrapped) = stored.wrapped.as_ref() {
+            assert!(wrapped.blob.starts_with(WRAPPED_PREFIX), "the bytes are whole");
             assert!(!matches!(key.state, KeyState::Destroyed { .. }), "a destroyed key has bytes");
-            under.entry(wrapped.epoch).or_default().insert((key.id, held.version));
+            under.entry(wrapped.epoch).or_default().insert((key.id, stored.version));
         }
-        if let KeyState::DestructionScheduled { at, .. } = held.state {
-            dying.insert((at, key.id, held.version));
+        if let KeyState::DestructionScheduled { at, .. } = stored.state {
+            destructions.insert((at, key.id, stored.version));
         }
     }
 }
 
-fn queue(dying: &mut Queue, rotating: &mut Queue, key: &Key) {
-    dying.extend(key.state.destroy_at().map(|at| (at, key.id, Version(0))));
+fn queue(destructions: &mut Queue, rotating: &mut Queue, key: &Key) {
+    destructions.extend(key.state.destroy_at().map(|at| (at, key.id, Version(0))));
     if key.state == KeyState::Enabled && !key.traits.is_imported() {
         let next = key.life.is_worn.then_some(Time(0)).or(key.rotation.map(|it| it.next_at));
         rotating.extend(next.map(|at| (at, key.id, Version(0))));
@@ -365,12 +385,12 @@ fn queue(dying: &mut Queue, rotating: &mut Queue, key: &Key) {
 
 /// Returns a valid recovery plan, in which the new member receives every KEK and credentials are
 /// kept.
-pub(super) fn plan(replica: &Replica) -> Plan {
+pub(super) fn plan(replica: &Replica) -> SuccessionPlan {
     let cluster = view::cluster(&replica.records).unwrap().expect("there is a cluster");
     let node = cluster.next_node;
     let epochs = view::epochs(&replica.records).unwrap();
-    Plan {
-        cause: Cause::Recovered,
+    SuccessionPlan {
+        cause: SuccessionCause::Recovered,
         cluster: ClusterId(id(900 + node.0)),
         member: Member {
             node,
@@ -384,8 +404,8 @@ pub(super) fn plan(replica: &Replica) -> Plan {
         revision: Revision(replica.index + 1),
         at: replica.now,
         shares: epochs.iter().map(|epoch| (epoch.epoch, vec![0xdd; 384])).collect(),
-        callers: Callers::Kept,
-        admits: None,
+        credentials: CredentialHandling::Kept,
+        kept_join_token: None,
         tombstones: None,
         audit_from: 0,
     }

@@ -1,7 +1,7 @@
 //! Sample histories that cover every stored command, record and result type.
 
 use model_types::{Epoch, KitId, NodeId, Revision, Span, TokenId, Version};
-use trust::Statement;
+use trust::MemberStatement;
 
 use std::collections::BTreeSet;
 
@@ -10,13 +10,13 @@ use super::changes::*;
 use super::operators::hand_over;
 use super::replica::*;
 use crate::{
-    AdvanceAuthority, Answer, BeginCertificateNames, CancelVersionDestruction, CertificateNames,
-    Change, ClaimFirstToken, Command, DisableVersion, DropFormerAuthority, DropKit, EnableVersion,
-    EvictLost, ForgetEpoch, KekPolicyPatch, KeyPatch, KeyState, MoveMember, NextVersion, Outcome,
-    PatchKekPolicy, PatchSafeguards, PatchSettings, Principal, ProposeEpoch, Receipt,
-    RecordFounding, Reject, ReplaceFirstToken, RetireEpoch, RevokeJoinToken, RevokeToken, Rewrap,
-    RewrappedVersion, RotateExposed, RotateSucceeded, SafeguardsPatch, ScheduleVersionDestruction,
-    SetStanding, SettingsPatch, Standing, SwitchFormat, Tick, UpdateKey, view,
+    AdvanceAuthority, BeginCertificateNames, CancelVersionDestruction, CertificateNames, Change,
+    ClaimFirstToken, Command, CommandResponse, DisableVersion, DropFormerAuthority, DropKit,
+    EnableVersion, EvictLost, ForgetEpoch, KekPolicyPatch, KeyPatch, KeyState, MembershipState,
+    MoveMember, NextVersion, Outcome, PatchKekPolicy, PatchSafeguards, PatchSettings, Principal,
+    ProposeEpoch, Receipt, RecordFounding, Reject, ReplaceFirstToken, RetireEpoch, RevokeJoinToken,
+    RevokeToken, Rewrap, RewrappedVersion, RotateExposed, RotateSucceeded, SafeguardsPatch,
+    ScheduleVersionDestruction, SetStanding, SettingsPatch, SwitchFormat, Tick, UpdateKey, view,
 };
 
 /// Returns a change's kebab-case name in the golden files, such as `create-key`.
@@ -34,7 +34,7 @@ pub(super) fn name(change: &Change) -> String {
 /// Returns a history with every change of state format 1. The commands cycle between the cluster, a
 /// caller, and a caller with an idempotency key.
 pub(super) fn commands() -> Vec<Command> {
-    let version = |change: fn(crate::Target, Version) -> Change| change(target("k"), V1);
+    let version = |change: fn(crate::KeyChangeTarget, Version) -> Change| change(target("k"), V1);
     let patch = KeyPatch {
         description: Some("of the golden files".into()),
         labels: [(label("a"), Some(label("1"))), (label("b"), None)].into(),
@@ -45,7 +45,7 @@ pub(super) fn commands() -> Vec<Command> {
     let settings =
         SettingsPatch { min_destruction_after: Some(HOUR), idempotency_window: Some(DAY) };
     let ca = RewrappedVersion { key: new_key("ca").id, version: V1, wrapped: wrapped(2) };
-    let later = BEGIN.plus(DAY);
+    let later = START_TIME.plus(DAY);
     let changes = vec![
         Change::from(initialise()),
         create("k", |new| {
@@ -71,10 +71,10 @@ pub(super) fn commands() -> Vec<Command> {
             token.name_pattern = Some("n*".into());
             token.zone = Some("a".into());
         }),
-        ask(22, 2, |_| {}),
+        request_join(22, 2, |_| {}),
         approve(&statement(2)),
-        ask(22, 3, |_| {}),
-        Change::from(SetStanding { node: N2, standing: Standing::Cordoned }),
+        request_join(22, 3, |_| {}),
+        Change::from(SetStanding { node: N2, standing: MembershipState::Cordoned }),
         Change::from(MoveMember {
             node: N2,
             api_address: "10.0.0.2:8443".into(),
@@ -124,7 +124,7 @@ pub(super) fn commands() -> Vec<Command> {
         match number % 3 {
             0 => command.by = Principal::Cluster,
             1 => {}
-            _ => command.idempotency = Some(named(&format!("request-{number}"), 3)),
+            _ => command.idempotency = Some(idempotency_key(&format!("request-{number}"), 3)),
         }
         commands.push(command);
     }
@@ -132,9 +132,9 @@ pub(super) fn commands() -> Vec<Command> {
 }
 
 /// Continues the sample history with an upgrade to state format 2 and that format's changes.
-pub(super) fn commands_of_2() -> Vec<Command> {
-    let (mut replica, _) = life();
-    replica.now = BEGIN.plus(DAY);
+pub(super) fn format_2_commands() -> Vec<Command> {
+    let (mut replica, _) = history();
+    replica.now = START_TIME.plus(DAY);
     [
         Change::from(SwitchFormat { to: 2 }),
         kit(40, |_| {}),
@@ -148,9 +148,9 @@ pub(super) fn commands_of_2() -> Vec<Command> {
 }
 
 /// Continues the format 2 history with an upgrade to state format 3 and a lost HSM.
-pub(super) fn commands_of_3() -> Vec<Command> {
-    let (mut replica, _) = life_of_2();
-    replica.now = BEGIN.plus(DAY);
+pub(super) fn format_3_commands() -> Vec<Command> {
+    let (mut replica, _) = format_2_history();
+    replica.now = START_TIME.plus(DAY);
     // Use fresh operation ids, so that no command is deduplicated.
     replica.operations = 100;
     let settings =
@@ -191,22 +191,22 @@ pub(super) fn commands_of_3() -> Vec<Command> {
 
 /// Continues the format 2 history with format 3's node admission, CA rotation and operator
 /// rotation.
-pub(super) fn commands_of_enrolment() -> Vec<Command> {
-    let (mut replica, _) = life_of_2();
-    replica.now = BEGIN.plus(DAY);
+pub(super) fn enrolment_commands() -> Vec<Command> {
+    let (mut replica, _) = format_2_history();
+    replica.now = START_TIME.plus(DAY);
     // Use fresh operation ids, so that no command is deduplicated.
     replica.operations = 100;
     let next = view::cluster(&replica.records).unwrap().unwrap().next_node;
     let (replaced, granted) = (next, NodeId(next.0 + 1));
     let statement =
-        |node: NodeId, name: &str| Statement { node, name: name.into(), ..statement(node.0) };
+        |node: NodeId, name: &str| MemberStatement { node, name: name.into(), ..statement(node.0) };
     let mut commands: Vec<Command> = [
         Change::from(SwitchFormat { to: 3 }),
         join_token(50, |token| token.uses = 2),
         grant(50, |grant| grant.uses = 2),
-        apply_to_join(50, replaced.0, |asked| {
-            asked.name = "n2".into();
-            asked.replaces = Some(N2);
+        apply_to_join(50, replaced.0, |request| {
+            request.name = "n2".into();
+            request.replaces = Some(N2);
         }),
         approve(&statement(replaced, "n2")),
         apply_to_join(50, granted.0, |_| {}),
@@ -222,7 +222,7 @@ pub(super) fn commands_of_enrolment() -> Vec<Command> {
     .into_iter()
     .map(|change| replica.command(change))
     .collect();
-    let (mut grown, _) = life_of_2();
+    let (mut grown, _) = format_2_history();
     for command in &commands {
         let _ = grown.run(command);
     }
@@ -230,18 +230,18 @@ pub(super) fn commands_of_enrolment() -> Vec<Command> {
     commands
 }
 
-/// Returns the replica and results after applying [`commands_of_enrolment`].
-pub(super) fn life_of_enrolment() -> (Replica, Vec<Outcome>) {
-    let (mut replica, mut outcomes) = life_of_2();
-    outcomes.extend(commands_of_enrolment().iter().map(|command| replica.run(command)));
+/// Returns the replica and results after applying [`enrolment_commands`].
+pub(super) fn enrolment_history() -> (Replica, Vec<Outcome>) {
+    let (mut replica, mut outcomes) = format_2_history();
+    outcomes.extend(enrolment_commands().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }
 
-/// Continues [`commands_of_enrolment`] with the auto-bootstrap and safeguard changes of state
+/// Continues [`enrolment_commands`] with the auto-bootstrap and safeguard changes of state
 /// format 4.
-pub(super) fn commands_of_founding() -> Vec<Command> {
-    let (mut replica, _) = life_of_enrolment();
-    replica.now = BEGIN.plus(DAY);
+pub(super) fn bootstrap_commands() -> Vec<Command> {
+    let (mut replica, _) = enrolment_history();
+    replica.now = START_TIME.plus(DAY);
     replica.operations = 200;
     replica.by = Principal::Cluster;
     let first_token = view::tokens(&replica.records).unwrap()[0].id;
@@ -268,43 +268,43 @@ pub(super) fn commands_of_founding() -> Vec<Command> {
     .collect()
 }
 
-/// Returns the replica and results after applying [`commands_of_founding`].
-pub(super) fn life_of_founding() -> (Replica, Vec<Outcome>) {
-    let (mut replica, mut outcomes) = life_of_enrolment();
-    outcomes.extend(commands_of_founding().iter().map(|command| replica.run(command)));
+/// Returns the replica and results after applying [`bootstrap_commands`].
+pub(super) fn bootstrap_history() -> (Replica, Vec<Outcome>) {
+    let (mut replica, mut outcomes) = enrolment_history();
+    outcomes.extend(bootstrap_commands().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }
 
 /// Returns the replica and results after applying [`commands`].
-pub(super) fn life() -> (Replica, Vec<Outcome>) {
+pub(super) fn history() -> (Replica, Vec<Outcome>) {
     let mut replica = Replica::empty();
     let outcomes = commands().iter().map(|command| replica.run(command)).collect();
     (replica, outcomes)
 }
 
-/// Returns the replica and results after applying [`commands_of_2`].
-pub(super) fn life_of_2() -> (Replica, Vec<Outcome>) {
-    let (mut replica, mut outcomes) = life();
-    outcomes.extend(commands_of_2().iter().map(|command| replica.run(command)));
+/// Returns the replica and results after applying [`format_2_commands`].
+pub(super) fn format_2_history() -> (Replica, Vec<Outcome>) {
+    let (mut replica, mut outcomes) = history();
+    outcomes.extend(format_2_commands().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }
 
-/// Returns the replica and results after applying [`commands_of_3`].
-pub(super) fn life_of_3() -> (Replica, Vec<Outcome>) {
-    let (mut replica, mut outcomes) = life_of_2();
-    outcomes.extend(commands_of_3().iter().map(|command| replica.run(command)));
+/// Returns the replica and results after applying [`format_3_commands`].
+pub(super) fn format_3_history() -> (Replica, Vec<Outcome>) {
+    let (mut replica, mut outcomes) = format_2_history();
+    outcomes.extend(format_3_commands().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }
 
 /// Continues the format 2 history in a recovered cluster, which rotates its KEK and keys.
-pub(super) fn commands_of_an_heir() -> Vec<Command> {
-    let mut replica = life_of_2().0;
-    replica.now = BEGIN.plus(DAY);
+pub(super) fn successor_commands() -> Vec<Command> {
+    let mut replica = format_2_history().0;
+    replica.now = START_TIME.plus(DAY);
     let next = |name, from| NextVersion { key: new_key(name).id, from, wrapped: wrapped(4) };
-    let heir = NodeId(4);
+    let successor = NodeId(4);
     [
-        propose_escrowed(4, &[heir], &[40]),
-        acknowledge(4, heir),
+        propose_escrowed(4, &[successor], &[40]),
+        acknowledge(4, successor),
         Change::from(RotateSucceeded {
             upto: Some(new_key("k").id),
             passed: 2,
@@ -317,18 +317,18 @@ pub(super) fn commands_of_an_heir() -> Vec<Command> {
     .collect()
 }
 
-/// Returns the replica and results after a recovery followed by [`commands_of_an_heir`].
-pub(super) fn life_of_an_heir() -> (Replica, Vec<Outcome>) {
-    let (mut replica, mut outcomes) = life_of_2();
-    replica.succeed(&plan(&replica)).expect("it is succeeded");
-    outcomes.extend(commands_of_an_heir().iter().map(|command| replica.run(command)));
+/// Returns the replica and results after a recovery followed by [`successor_commands`].
+pub(super) fn successor_history() -> (Replica, Vec<Outcome>) {
+    let (mut replica, mut outcomes) = format_2_history();
+    replica.create_successor(&plan(&replica)).expect("it is succeeded");
+    outcomes.extend(successor_commands().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }
 
 /// Returns samples of `Receipt` and `Reject` variants for the golden files.
 pub(super) fn outcomes() -> Vec<(&'static str, Outcome)> {
-    let kit = view::kit(&life_of_2().0.records, KitId(id(40))).unwrap().unwrap();
-    let (replica, _) = life();
+    let kit = view::kit(&format_2_history().0.records, KitId(id(40))).unwrap().unwrap();
+    let (replica, _) = history();
     let records = &replica.records;
     let node = view::join(records, N2).unwrap().unwrap();
     let member = view::member(records, N2).unwrap().unwrap();
@@ -336,7 +336,7 @@ pub(super) fn outcomes() -> Vec<(&'static str, Outcome)> {
     let token = view::token(records, TokenId(id(20))).unwrap().unwrap();
     let join_token = view::join_token(records, TokenId(id(22))).unwrap().unwrap();
     let settings = view::settings(records).unwrap();
-    let version = replica.version("versions", V1).without_bytes();
+    let version = replica.version("versions", V1).without_material();
     let receipts = [
         ("done", Receipt::Done),
         ("key", Receipt::Key(Box::new(replica.key("k")))),
@@ -364,12 +364,15 @@ pub(super) fn outcomes() -> Vec<(&'static str, Outcome)> {
         ("already-exists", Reject::AlreadyExists("the key k".into())),
         ("not-found", Reject::NotFound("the key k".into())),
         ("revision-mismatch", Reject::RevisionMismatch { current: Revision(300) }),
-        ("wrong-key-state", Reject::WrongKeyState { state: KeyState::Destroyed { at: BEGIN } }),
+        (
+            "wrong-key-state",
+            Reject::WrongKeyState { state: KeyState::Destroyed { at: START_TIME } },
+        ),
         ("wrong-state", Reject::WrongState("why".into())),
         ("stale-version", Reject::StaleVersion { current: V2 }),
         ("stale-epoch", Reject::StaleEpoch { active: Epoch(2) }),
         ("invalid", Reject::Invalid("why".into())),
-        ("clock-ahead", Reject::ClockAhead { log: BEGIN }),
+        ("clock-ahead", Reject::ClockAhead { log: START_TIME }),
         ("clock-unwitnessed", Reject::ClockUnwitnessed),
         ("idempotency-key-reused", Reject::IdempotencyKeyReused),
         ("already-done", Reject::AlreadyDone { id: TokenId(id(20)) }),
@@ -380,27 +383,27 @@ pub(super) fn outcomes() -> Vec<(&'static str, Outcome)> {
     ];
     let receipts = receipts
         .into_iter()
-        .map(|(name, receipt)| (name, Ok(Answer { receipt, replayed: name == "key" })));
+        .map(|(name, receipt)| (name, Ok(CommandResponse { receipt, replayed: name == "key" })));
     receipts.chain(rejects.into_iter().map(|(name, reject)| (name, Err(reject)))).collect()
 }
 
 #[test]
-fn the_life_has_one_of_every_change_and_all_are_accepted() {
-    let (_, mut outcomes) = life_of_3();
-    let before = commands().len() + commands_of_2().len();
-    outcomes.extend(life_of_an_heir().1.into_iter().skip(before));
-    outcomes.extend(life_of_founding().1.into_iter().skip(before));
+fn samples_cover_every_change() {
+    let (_, mut outcomes) = format_3_history();
+    let before = commands().len() + format_2_commands().len();
+    outcomes.extend(successor_history().1.into_iter().skip(before));
+    outcomes.extend(bootstrap_history().1.into_iter().skip(before));
     let commands = [
         commands(),
-        commands_of_2(),
-        commands_of_3(),
-        commands_of_an_heir(),
-        commands_of_enrolment(),
-        commands_of_founding(),
-        super::audit::life().1,
-        super::lifecycle::life().1,
+        format_2_commands(),
+        format_3_commands(),
+        successor_commands(),
+        enrolment_commands(),
+        bootstrap_commands(),
+        super::audit::history().1,
+        super::lifecycle::history().1,
         super::key_format_5::history().1,
-        super::access_changes::life().1,
+        super::access_changes::history().1,
     ];
     for (command, outcome) in commands.iter().flatten().zip(&outcomes) {
         assert!(outcome.is_ok(), "{outcome:?}: {command:?}");
@@ -410,14 +413,14 @@ fn the_life_has_one_of_every_change_and_all_are_accepted() {
 }
 
 #[test]
-fn the_life_leaves_a_record_in_every_table() {
+fn samples_cover_every_table() {
     // These histories have no recovery (table 23) and no format 3 admissions or CA rotation (tables
     // 29 to 32).
     let of_3: BTreeSet<u8> = (1..=28).filter(|table| *table != 23).chain([33]).collect();
     let lives = [
-        (life().0, (1..=20).collect()),
-        (life_of_2().0, (1..=22).collect()),
-        (life_of_3().0, of_3),
+        (history().0, (1..=20).collect()),
+        (format_2_history().0, (1..=22).collect()),
+        (format_3_history().0, of_3),
     ];
     for (replica, all) in lives {
         let tables: BTreeSet<u8> = replica.records.keys().map(|record| record[0]).collect();
@@ -431,10 +434,10 @@ fn the_largest_plausible_records_fit() {
     let nodes: Vec<_> = (1..=7).map(NodeId).collect();
     let mut epoch = new_epoch(2, &nodes);
     epoch.shares.values_mut().for_each(|share| *share = vec![0; 400]);
-    let mut replica = Replica::of_three();
-    replica.ok(ProposeEpoch(epoch));
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(ProposeEpoch(epoch));
     for node in nodes {
-        replica.ok(acknowledge(2, node));
+        replica.expect_ok(acknowledge(2, node));
     }
     let size = |records: &Map| records.values().map(Vec::len).max().unwrap();
     assert!(size(&replica.records) < 3_100, "seven members: {}", size(&replica.records));
@@ -443,10 +446,10 @@ fn the_largest_plausible_records_fit() {
     // one epoch record.
     let bytes = |members: u64| {
         let nodes: Vec<_> = (1..=members).map(NodeId).collect();
-        let mut replica = Replica::of_three();
-        replica.ok(propose(2, &nodes));
+        let mut replica = Replica::three_nodes();
+        replica.expect_ok(propose(2, &nodes));
         for node in nodes {
-            replica.ok(acknowledge(2, node));
+            replica.expect_ok(acknowledge(2, node));
         }
         size(&replica.records)
     };

@@ -53,9 +53,9 @@ fn detail(replica: &Replica, name: &str) -> String {
 }
 
 #[test]
-fn a_position_is_that_of_the_slowest_sender_and_only_a_person_sets_it_back() {
+fn sink_position_follows_slowest_sender_unless_reset() {
     let mut replica = audited();
-    replica.ok(PutSink { position: Some(0), ..file("f") });
+    replica.expect_ok(PutSink { position: Some(0), ..file("f") });
     let first = sink(&replica, "f").revision;
     let by = |node, position| moved("f", first, Sender::Member(node), position);
     for (change, position) in [
@@ -64,56 +64,56 @@ fn a_position_is_that_of_the_slowest_sender_and_only_a_person_sets_it_back() {
         (by(N3, 1), 1),
         (by(N3, 0), 1),
         (moved("f", first, Sender::Leader, 0), 1),
-        (SetStanding { node: N3, standing: Standing::Removed }.into(), 1),
+        (SetStanding { node: N3, standing: MembershipState::Removed }.into(), 1),
         (by(N2, 99), 4),
         (PutSink { replaces: Some(first), position: Some(2), ..file("f") }.into(), 2),
         (by(N1, 5), 2),
         (by(N2, 5), 2),
     ] {
-        replica.ok(change.clone());
+        replica.expect_ok(change.clone());
         assert_eq!(sink(&replica, "f").position(), position, "{change:?}");
     }
-    assert!(matches!(replica.no(file("f")), Reject::AlreadyExists(_)));
-    assert!(matches!(replica.no(file("same-path")), Reject::AlreadyExists(_)));
+    assert!(matches!(replica.expect_rejection(file("f")), Reject::AlreadyExists(_)));
+    assert!(matches!(replica.expect_rejection(file("same-path")), Reject::AlreadyExists(_)));
     assert!(matches!(
-        replica.no(PutSink { replaces: Some(first), ..file("f") }),
+        replica.expect_rejection(PutSink { replaces: Some(first), ..file("f") }),
         Reject::WrongState(_)
     ));
 }
 
 #[test]
-fn the_key_of_a_secret_ends_with_it() {
+fn sink_secret_key_is_destroyed_with_the_secret() {
     let mut replica = audited();
     let alive = |replica: &Replica| {
         let key = |name| view::key(&replica.records, &Namespace::system(), name).unwrap().unwrap();
         ["a", "b"].map(|name| key(name).state == KeyState::Enabled)
     };
-    replica.ok(webhook("a"));
+    replica.expect_ok(webhook("a"));
     assert_eq!(detail(&replica, "webhook"), "siem.example");
-    replica.ok(PutSink {
+    replica.expect_ok(PutSink {
         id: "a".into(),
         replaces: Some(sink(&replica, "a").revision),
         ..webhook("b")
     });
     assert_eq!(alive(&replica), [false, true]);
-    replica.ok(DeleteSink { id: "a".into() });
+    replica.expect_ok(DeleteSink { id: "a".into() });
     assert_eq!(alive(&replica), [false, false]);
 }
 
 #[test]
-fn only_a_full_disk_prunes_what_somebody_needs() {
+fn only_a_full_disk_prunes_undelivered_leaves() {
     let mut replica = audited();
-    let asked =
+    let request =
         |before| Change::from(PruneAudit { before, cause: PruneCause::Asked { archived: None } });
-    replica.story([
+    replica.assert_results([
         (webhook("s").into(), "sink s at 3"),
         (witnesses(&["w"]), "done"),
-        (asked(2), "the state does not allow that: the witness w still needs leaf 0: wait for it, or remove it"),
+        (request(2), "the state does not allow that: the witness w still needs leaf 0: wait for it, or remove it"),
         (cosigned_by("w", 5), "done"),
         (cosigned_by("w", 1), "done"),
         (witnesses(&["w"]), "done"),
-        (asked(2), "done"),
-        (asked(4), "the state does not allow that: the sink s still needs leaf 3: wait for it, or remove it"),
+        (request(2), "done"),
+        (request(4), "the state does not allow that: the sink s still needs leaf 3: wait for it, or remove it"),
         (PruneAudit { before: 5, cause: PruneCause::Disk }.into(), "done"),
     ]);
     assert_eq!(detail(&replica, "missed by sink s"), "3-4");

@@ -7,18 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use proptest::prelude::*;
 
 use super::changes::*;
-use super::properties::{Dice, NAMES, command};
+use super::properties::{CommandSeed, NAMES, command};
 use super::replica::*;
 use crate::EpochState::{Abandoned, Active, Draining};
 use crate::{
-    Callers, Change, ClaimFirstToken, Forbidden, KeyState, KeyVersion, NextVersion, NoSuccession,
-    Plan, Principal, RecordFounding, RotateSucceeded, ScheduleVersionDestruction, SwitchFormat,
-    Tick, Token, Tombstone, Tombstones, view,
+    Change, ClaimFirstToken, CredentialHandling, KeyState, KeyVersion, NextVersion, Principal,
+    RecordFounding, RotateSucceeded, ScheduleVersionDestruction, SuccessionError, SuccessionPlan,
+    SwitchFormat, Tick, Token, Tombstone, TombstoneState, Tombstones, view,
 };
 
 const N4: NodeId = NodeId(4);
 
-fn stone(name: &str, version: Option<Version>, forbidden: Forbidden) -> Tombstone {
+fn tombstone(name: &str, version: Option<Version>, forbidden: TombstoneState) -> Tombstone {
     Tombstone {
         key: new_key(name).id,
         version,
@@ -28,31 +28,33 @@ fn stone(name: &str, version: Option<Version>, forbidden: Forbidden) -> Tombston
     }
 }
 
-fn newer(list: &[Tombstone]) -> impl Fn(&Replica) -> Plan + '_ {
+fn newer(list: &[Tombstone]) -> impl Fn(&Replica) -> SuccessionPlan + '_ {
     |replica| {
         let tombstones = Tombstones { cluster: None, index: replica.index, list: list.to_vec() };
-        Plan { tombstones: Some(tombstones), ..plan(replica) }
+        SuccessionPlan { tombstones: Some(tombstones), ..plan(replica) }
     }
 }
 
-fn dropped() -> Callers {
+fn dropped() -> CredentialHandling {
     let bootstrap =
         Token { id: TokenId(id(77)), name: "new".into(), digest: [77; 32], ..initialise().token };
-    Callers::Dropped { bootstrap: Box::new(bootstrap) }
+    CredentialHandling::Dropped { bootstrap: Box::new(bootstrap) }
 }
 
 #[test]
-fn one_join_token_may_go_on_with_its_grant() {
-    let mut replica = Replica::of_three();
-    replica.ok(SwitchFormat { to: 3 });
+fn one_join_token_and_grant_can_be_kept() {
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(SwitchFormat { to: 3 });
     for token in [50, 51] {
-        replica.ok(join_token(token, |_| {}));
-        replica.ok(grant(token, |_| {}));
+        replica.expect_ok(join_token(token, |_| {}));
+        replica.expect_ok(grant(token, |_| {}));
     }
     let kept = TokenId(id(51));
     let granted = view::grant(&replica.records, kept).unwrap();
     assert!(granted.is_some());
-    replica.succeed(&Plan { admits: Some(kept), ..plan(&replica) }).unwrap();
+    replica
+        .create_successor(&SuccessionPlan { kept_join_token: Some(kept), ..plan(&replica) })
+        .unwrap();
     let tokens = view::join_tokens(&replica.records).unwrap();
     assert_eq!(tokens.iter().map(|token| token.id).collect::<Vec<_>>(), [kept]);
     assert_eq!(view::grant(&replica.records, kept).unwrap(), granted);
@@ -60,33 +62,33 @@ fn one_join_token_may_go_on_with_its_grant() {
 }
 
 #[test]
-fn callers_that_are_dropped_leave_a_first_token_to_hand_out() {
-    let mut replica = Replica::of_one();
-    replica.ok(SwitchFormat { to: 4 });
+fn dropping_credentials_resets_the_first_token() {
+    let mut replica = Replica::single_node();
+    replica.expect_ok(SwitchFormat { to: 4 });
     replica.by = Principal::Cluster;
     let first_token = view::tokens(&replica.records).unwrap()[0].id;
-    replica.ok(RecordFounding { first_token });
-    replica.ok(ClaimFirstToken);
-    replica.succeed(&Plan { callers: dropped(), ..plan(&replica) }).unwrap();
-    let founding = view::founding(&replica.records).unwrap().unwrap();
+    replica.expect_ok(RecordFounding { first_token });
+    replica.expect_ok(ClaimFirstToken);
+    replica.create_successor(&SuccessionPlan { credentials: dropped(), ..plan(&replica) }).unwrap();
+    let founding = view::bootstrap_record(&replica.records).unwrap().unwrap();
     assert_eq!((founding.first_token, founding.used), (TokenId(id(77)), false));
 }
 
 #[test]
-fn the_keys_go_on_and_the_members_do_not() {
-    let mut replica = Replica::of_three();
-    replica.story([
+fn keys_carry_over_but_members_do_not() {
+    let mut replica = Replica::three_nodes();
+    replica.assert_results([
         (create("k", |_| {}), "enabled, v1"),
         (rotate("k", 1), "enabled, v2"),
         (propose(2, &[N1, N2, N3]), "epoch 2 Distributing"),
         (acknowledge(2, N1), "epoch 2 Distributing"),
         (acknowledge(2, N2), "epoch 2 Active"),
         (propose(3, &[N1]), "epoch 3 Distributing"),
-        (ask(1, 9, |_| {}), "node 4 AwaitingApproval"),
+        (request_join(1, 9, |_| {}), "node 4 AwaitingApproval"),
     ]);
     let before = replica.clone();
     let five = NodeId(5);
-    replica.succeed(&Plan { callers: dropped(), ..plan(&before) }).unwrap();
+    replica.create_successor(&SuccessionPlan { credentials: dropped(), ..plan(&before) }).unwrap();
 
     let cluster = view::cluster(&replica.records).unwrap().unwrap();
     let old = view::cluster(&before.records).unwrap().unwrap();
@@ -102,11 +104,11 @@ fn the_keys_go_on_and_the_members_do_not() {
     for version in [V1, V2] {
         assert_eq!(replica.version("k", version), before.version("k", version));
     }
-    for (epoch, state, held) in [(1, Draining, true), (2, Active, true), (3, Abandoned, false)] {
+    for (epoch, state, stored) in [(1, Draining, true), (2, Active, true), (3, Abandoned, false)] {
         let found = view::epoch(&replica.records, Epoch(epoch)).unwrap().unwrap();
         assert_eq!(found.state, state, "epoch {epoch}");
         // The new member also gets the KEK of epoch 2, which wraps no keys yet but is active.
-        let expected: Vec<NodeId> = held.then_some(five).into_iter().collect();
+        let expected: Vec<NodeId> = stored.then_some(five).into_iter().collect();
         assert_eq!(found.shares.keys().copied().collect::<Vec<_>>(), expected, "epoch {epoch}");
         assert_eq!(found.acknowledged.into_iter().collect::<Vec<_>>(), expected);
     }
@@ -116,35 +118,38 @@ fn the_keys_go_on_and_the_members_do_not() {
 
     // The new cluster works: it admits nodes, and only its own members can advance the clock.
     replica.now = replica.now.plus(DAY);
-    replica.story([
+    replica.assert_results([
         (Change::from(Tick { readings: [(five, replica.now)].into() }), "done"),
         (
             Change::from(Tick { readings: [(N1, replica.now), (N2, replica.now)].into() }),
             "the readings are not from a majority of the voters",
         ),
         (create("l", |new| new.wrapped = wrapped(2)), "enabled, v1"),
-        (ask(1, 1, |_| {}), "the join token is unknown, expired, used up or not for this node"),
+        (
+            request_join(1, 1, |_| {}),
+            "the join token is unknown, expired, used up or not for this node",
+        ),
         (join_token(3, |_| {}), "join token for 9"),
         // A wiped node of the old cluster can rejoin with the same HSM keys.
-        (ask(3, 1, |_| {}), "node 6 AwaitingApproval"),
+        (request_join(3, 1, |_| {}), "node 6 AwaitingApproval"),
     ]);
 }
 
 #[test]
 fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
-    let mut replica = Replica::of_three();
+    let mut replica = Replica::three_nodes();
     for name in ["a", "b", "c", "d"] {
-        replica.ok(create(name, |_| {}));
+        replica.expect_ok(create(name, |_| {}));
     }
-    replica.ok(disable("b"));
-    replica.ok(schedule_destruction("c", None));
+    replica.expect_ok(disable("b"));
+    replica.expect_ok(schedule_destruction("c", None));
     let rotate_all = |epoch| {
         let next = |name| NextVersion { key: new_key(name).id, from: V1, wrapped: wrapped(epoch) };
         let items = ["a", "b", "c"].map(next).into();
         Change::from(RotateSucceeded { upto: Some(new_key("c").id), passed: 3, items })
     };
     let finish = || Change::from(RotateSucceeded { upto: None, passed: 0, items: Vec::new() });
-    replica.story([
+    replica.assert_results([
         (rotate_all(1), "that needs format 2 of the state, which is at format 1"),
         (Change::from(SwitchFormat { to: 2 }), "done"),
         (
@@ -152,8 +157,8 @@ fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
             "the state does not allow that: this cluster was not restored or recovered",
         ),
     ]);
-    replica.succeed(&plan(&replica)).unwrap();
-    replica.story([
+    replica.create_successor(&plan(&replica)).unwrap();
+    replica.assert_results([
         (
             rotate_all(1),
             "the state does not allow that: KEK epoch 1 was in HSMs of the old cluster: the KEK \
@@ -176,7 +181,7 @@ fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
         assert_eq!(replica.key(name).primary, version, "{name}");
     }
     assert_eq!(replica.key("b").state, KeyState::Disabled);
-    replica.story([
+    replica.assert_results([
         (finish(), "done"),
         (finish(), "the state does not allow that: every key was rotated already"),
     ]);
@@ -187,31 +192,35 @@ fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
 fn keys_that_are_left_out_stay_listed_until_their_owners_act() {
     let mut replica = super::audit::audited();
     for name in ["a", "b", "c"] {
-        replica.ok(create(name, |key| key.algorithm = model_types::Algorithm::Aes256Siv));
+        replica.expect_ok(create(name, |key| key.algorithm = model_types::Algorithm::Aes256Siv));
     }
-    replica.succeed(&plan(&replica)).unwrap();
-    replica.ok(propose(2, &[N4]));
-    replica.ok(acknowledge(2, N4));
+    replica.create_successor(&plan(&replica)).unwrap();
+    replica.expect_ok(propose(2, &[N4]));
+    replica.expect_ok(acknowledge(2, N4));
     let left_out = |replica: &Replica| {
-        let keys = view::left_out(&replica.records, 9).unwrap();
+        let keys = view::skipped_rotations(&replica.records, 9).unwrap();
         keys.iter().map(|key| key.name.to_string()).collect::<Vec<_>>().join(" ")
     };
     for (upto, listed) in [("b", "a b"), ("k", "a b c")] {
-        replica.ok(RotateSucceeded { upto: Some(new_key(upto).id), passed: 1, items: Vec::new() });
+        replica.expect_ok(RotateSucceeded {
+            upto: Some(new_key(upto).id),
+            passed: 1,
+            items: Vec::new(),
+        });
         assert_eq!(left_out(&replica), listed);
     }
-    replica.ok(crate::RotateKey { target: target("a"), from: V1, wrapped: wrapped(2) });
-    replica.ok(disable("b"));
-    let step = crate::Step::Deactivate;
-    replica.ok(crate::TakeStep { target: target("c"), version: None, step });
+    replica.expect_ok(crate::RotateKey { target: target("a"), from: V1, wrapped: wrapped(2) });
+    replica.expect_ok(disable("b"));
+    let step = crate::LifecycleStep::Deactivate;
+    replica.expect_ok(crate::TakeStep { target: target("c"), version: None, step });
     assert_eq!(left_out(&replica), "b");
 }
 
 #[test]
 fn a_plan_that_does_not_fit_is_refused() {
-    type Case = (&'static str, fn(&mut Plan), &'static str);
-    let mut replica = Replica::of_three();
-    replica.ok(create("k", |_| {}));
+    type Case = (&'static str, fn(&mut SuccessionPlan), &'static str);
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(create("k", |_| {}));
     let cases: [Case; 4] = [
         ("an old id", |plan| plan.member.node = N3, "the first member must be node 4, got 3"),
         (
@@ -233,24 +242,25 @@ fn a_plan_that_does_not_fit_is_refused() {
     for (says, change, expected) in cases {
         let mut plan = plan(&replica);
         change(&mut plan);
-        let refused = replica.clone().succeed(&plan).unwrap_err();
+        let refused = replica.clone().create_successor(&plan).unwrap_err();
         assert_eq!(refused.to_string(), expected, "{says}");
     }
-    let empty = crate::succeed(&Map::new(), &plan(&replica)).unwrap_err();
-    assert!(matches!(empty, NoSuccession::Uninitialised));
+    let empty = crate::create_successor(&Map::new(), &plan(&replica)).unwrap_err();
+    assert!(matches!(empty, SuccessionError::Uninitialised));
 }
 
 #[test]
-fn what_was_forbidden_later_is_forbidden() {
-    use Forbidden::{Destroyed, Disabled};
+fn tombstones_apply_to_restored_keys() {
+    use TombstoneState::{Destroyed, Disabled};
     type Before = fn(&mut Replica);
-    let scheduled = || Forbidden::DestructionScheduled { at: BEGIN.plus(DAY) };
+    let scheduled = || TombstoneState::DestructionScheduled { at: START_TIME.plus(DAY) };
     // Each case lists the key's state in the backup, its tombstone, and the expected state if the
     // tombstone list is newer or older than the backup.
     let nothing: Before = |_| {};
-    let disabled: Before = |replica| drop(replica.ok(disable("k")));
-    let was_scheduled: Before = |replica| drop(replica.ok(schedule_destruction("k", Some(DAY))));
-    let cases: [(Before, Option<Forbidden>, &str, &str); 10] = [
+    let disabled: Before = |replica| drop(replica.expect_ok(disable("k")));
+    let was_scheduled: Before =
+        |replica| drop(replica.expect_ok(schedule_destruction("k", Some(DAY))));
+    let cases: [(Before, Option<TombstoneState>, &str, &str); 10] = [
         (nothing, None, "enabled", "enabled"),
         (nothing, Some(Disabled), "disabled", "disabled"),
         (nothing, Some(scheduled()), "scheduled", "disabled"),
@@ -264,16 +274,16 @@ fn what_was_forbidden_later_is_forbidden() {
     ];
     for (number, (before, forbidden, if_newer, if_older)) in cases.into_iter().enumerate() {
         for (age, expected) in [(0, if_newer), (1, if_older)] {
-            let mut replica = Replica::of_three();
-            replica.ok(create("k", |new| new.rotation_period = Some(HOUR)));
-            replica.ok(create("other", |_| {}));
+            let mut replica = Replica::three_nodes();
+            replica.expect_ok(create("k", |new| new.rotation_period = Some(HOUR)));
+            replica.expect_ok(create("other", |_| {}));
             before(&mut replica);
             let list: Vec<_> =
-                forbidden.map(|forbidden| stone("k", None, forbidden)).into_iter().collect();
+                forbidden.map(|forbidden| tombstone("k", None, forbidden)).into_iter().collect();
             let mut plan = newer(&list)(&replica);
             plan.tombstones.as_mut().unwrap().index -= age;
-            replica.succeed(&plan).unwrap();
-            let found = replica.key("k").state.word().as_str().trim_start_matches("destruction_");
+            replica.create_successor(&plan).unwrap();
+            let found = replica.key("k").state.kind().as_str().trim_start_matches("destruction_");
             assert_eq!(found, expected, "case {number}, {age} older");
             assert_eq!(replica.key("other").state, KeyState::Enabled, "case {number}");
         }
@@ -281,9 +291,9 @@ fn what_was_forbidden_later_is_forbidden() {
 }
 
 #[test]
-fn a_version_that_was_forbidden_later_is_forbidden() {
-    use Forbidden::{Destroyed, Disabled};
-    let scheduled = Forbidden::DestructionScheduled { at: BEGIN.plus(DAY) };
+fn tombstones_apply_to_restored_versions() {
+    use TombstoneState::{Destroyed, Disabled};
+    let scheduled = TombstoneState::DestructionScheduled { at: START_TIME.plus(DAY) };
     let schedule_v1 = || {
         Change::from(ScheduleVersionDestruction {
             target: target("k"),
@@ -300,35 +310,36 @@ fn a_version_that_was_forbidden_later_is_forbidden() {
         (true, Some(scheduled), "DestructionScheduled"),
         (true, None, "Disabled"),
     ] {
-        let mut replica = Replica::of_three();
-        replica.ok(create("k", |_| {}));
-        replica.ok(rotate("k", 1));
+        let mut replica = Replica::three_nodes();
+        replica.expect_ok(create("k", |_| {}));
+        replica.expect_ok(rotate("k", 1));
         if was_scheduled {
-            replica.ok(schedule_v1());
+            replica.expect_ok(schedule_v1());
         }
         let list: Vec<_> =
-            forbidden.map(|forbidden| stone("k", Some(V1), forbidden)).into_iter().collect();
-        replica.succeed(&newer(&list)(&replica)).unwrap();
+            forbidden.map(|forbidden| tombstone("k", Some(V1), forbidden)).into_iter().collect();
+        replica.create_successor(&newer(&list)(&replica)).unwrap();
         let found = format!("{:?}", replica.version("k", V1).state);
         assert!(found.starts_with(expected), "{forbidden:?}: {found}");
         assert!(matches!(replica.version("k", V2).state, KeyState::Enabled));
     }
     // Tombstones for keys and versions that were created after the backup are ignored.
-    let mut replica = Replica::of_three();
-    replica.ok(create("k", |_| {}));
-    let unknown = [stone("l", None, Destroyed), stone("k", Some(V2), Destroyed)];
-    replica.succeed(&newer(&unknown)(&replica)).unwrap();
+    let mut replica = Replica::three_nodes();
+    replica.expect_ok(create("k", |_| {}));
+    let unknown = [tombstone("l", None, Destroyed), tombstone("k", Some(V2), Destroyed)];
+    replica.create_successor(&newer(&unknown)(&replica)).unwrap();
     assert_eq!(replica.key("k").state, KeyState::Enabled);
 }
 
 fn tombstones() -> impl Strategy<Value = Tombstones> {
     let forbidden = prop_oneof![
-        Just(Forbidden::Disabled),
-        Just(Forbidden::DestructionScheduled { at: BEGIN.plus(DAY) }),
-        Just(Forbidden::Destroyed),
+        Just(TombstoneState::Disabled),
+        Just(TombstoneState::DestructionScheduled { at: START_TIME.plus(DAY) }),
+        Just(TombstoneState::Destroyed),
     ];
-    let stone = (0..NAMES.len(), prop::option::of(1..4_u32), forbidden)
-        .prop_map(|(name, version, forbidden)| stone(NAMES[name], version.map(Version), forbidden));
+    let stone = (0..NAMES.len(), prop::option::of(1..4_u32), forbidden).prop_map(
+        |(name, version, forbidden)| tombstone(NAMES[name], version.map(Version), forbidden),
+    );
     (prop::collection::vec(stone, 0..4), 0..100_u64).prop_map(|(list, index)| Tombstones {
         cluster: None,
         index,
@@ -349,15 +360,15 @@ proptest! {
     /// revives nothing, has none of the old members, and preserves the invariants under further
     /// commands.
     #[test]
-    fn a_successor_has_the_keys_and_nobody_of_the_old_cluster(
-        story in prop::collection::vec(any::<Dice>(), 1..60),
+    fn successor_keeps_keys_and_drops_members(
+        story in prop::collection::vec(any::<CommandSeed>(), 1..60),
         tombstones in prop::option::of(tombstones()),
         keep in any::<bool>(),
-        after in prop::collection::vec(any::<Dice>(), 0..20),
+        after in prop::collection::vec(any::<CommandSeed>(), 0..20),
     ) {
-        let mut replica = Replica::of_three();
+        let mut replica = Replica::three_nodes();
         for name in NAMES {
-            replica.ok(create(name, |_| {}));
+            replica.expect_ok(create(name, |_| {}));
         }
         for dice in story {
             let command = command(&mut replica, dice);
@@ -367,12 +378,12 @@ proptest! {
         let named: BTreeSet<_> = tombstones
             .iter()
             .flat_map(|tombstones| &tombstones.list)
-            .filter(|stone| stone.forbidden == Forbidden::Destroyed)
+            .filter(|stone| stone.forbidden == TombstoneState::Destroyed)
             .map(|stone| stone.key)
             .collect();
-        let callers = if keep { Callers::Kept } else { dropped() };
-        let plan = Plan { callers, tombstones, ..plan(&replica) };
-        replica.succeed(&plan).unwrap();
+        let callers = if keep { CredentialHandling::Kept } else { dropped() };
+        let plan = SuccessionPlan { credentials: callers, tombstones, ..plan(&replica) };
+        replica.create_successor(&plan).unwrap();
 
         let survivors = versions(&replica.records);
         for (record, old) in versions(&before.records) {

@@ -11,22 +11,22 @@ use crate::{
 
 #[test]
 fn a_token_is_made_and_revoked() {
-    let mut replica = Replica::of_one();
-    replica.ok(token(20));
+    let mut replica = Replica::single_node();
+    replica.expect_ok(token(20));
     let made = view::token_by_digest(&replica.records, &[20; 32]).unwrap().expect("it is found");
-    assert_eq!((made.name.as_str(), made.expires_at), ("t20", Some(BEGIN.plus(DAY))));
+    assert_eq!((made.name.as_str(), made.expires_at), ("t20", Some(START_TIME.plus(DAY))));
     assert_eq!(view::tokens(&replica.records).unwrap().len(), 2, "and the bootstrap token");
     let revoke = Change::from(RevokeToken { id: TokenId(id(20)) });
-    replica.ok(revoke.clone());
+    replica.expect_ok(revoke.clone());
     assert_eq!(view::token_by_digest(&replica.records, &[20; 32]).unwrap(), None);
     assert_eq!(view::token(&replica.records, TokenId(id(20))).unwrap(), None);
-    assert!(matches!(replica.no(revoke), Reject::NotFound(_)));
+    assert!(matches!(replica.expect_rejection(revoke), Reject::NotFound(_)));
 }
 
 #[test]
-fn what_a_token_asked_for_is_not_done_after_its_revocation() {
-    let mut replica = Replica::of_one();
-    replica.ok(token(20));
+fn commands_of_a_revoked_token_are_rejected() {
+    let mut replica = Replica::single_node();
+    replica.expect_ok(token(20));
     let by_token = |replica: &mut Replica, change| {
         let mut command = replica.command(change);
         command.by = Principal::Token(TokenId(id(20)));
@@ -43,16 +43,16 @@ fn what_a_token_asked_for_is_not_done_after_its_revocation() {
         "retries return the stored results"
     );
 
-    let mut replica = Replica::of_one();
-    replica.ok(token(20));
-    replica.pass(DAY);
+    let mut replica = Replica::single_node();
+    replica.expect_ok(token(20));
+    replica.advance_time(DAY);
     let late = by_token(&mut replica, create("c", |_| {}));
     assert_eq!(replica.run(&late), Err(Reject::Revoked), "its time is over");
 }
 
 #[test]
-fn no_token_takes_the_place_of_another() {
-    let mut replica = Replica::of_one();
+fn token_ids_and_digests_are_unique() {
+    let mut replica = Replica::single_node();
     let with = |number: u64, byte: u8| {
         Change::from(CreateToken {
             id: TokenId(id(number)),
@@ -62,15 +62,21 @@ fn no_token_takes_the_place_of_another() {
             ttl: None,
         })
     };
-    replica.ok(with(20, 20));
-    assert!(matches!(replica.no(with(20, 21)), Reject::AlreadyExists(_)), "the same id");
-    assert!(matches!(replica.no(with(21, 20)), Reject::AlreadyExists(_)), "the same digest");
-    replica.ok(with(21, 21));
+    replica.expect_ok(with(20, 20));
+    assert!(
+        matches!(replica.expect_rejection(with(20, 21)), Reject::AlreadyExists(_)),
+        "the same id"
+    );
+    assert!(
+        matches!(replica.expect_rejection(with(21, 20)), Reject::AlreadyExists(_)),
+        "the same digest"
+    );
+    replica.expect_ok(with(21, 21));
 }
 
 #[test]
 fn settings_keep_their_bounds() {
-    let mut replica = Replica::of_one();
+    let mut replica = Replica::single_node();
     let destruction =
         |span| SettingsPatch { min_destruction_after: Some(span), ..SettingsPatch::default() };
     let window =
@@ -88,7 +94,7 @@ fn settings_keep_their_bounds() {
         (window(Span::from_hours(24 * 7)), "settings"),
         (window(Span::from_hours(24 * 8)), "`idempotency_window` must be from 3600s to 604800s"),
     ] {
-        assert_eq!(text(&replica.tell(PatchSettings(patch.clone()))), expected, "{patch:?}");
+        assert_eq!(summarize(&replica.submit(PatchSettings(patch.clone()))), expected, "{patch:?}");
     }
     let settings = view::settings(&replica.records).unwrap();
     assert_eq!(settings.min_destruction_after, Span::from_hours(24 * 365));
@@ -105,12 +111,12 @@ fn an_id_is_read_as_it_is_written() {
 }
 
 #[test]
-fn from_format_4_on_nobody_unknown_asks_for_anything() {
-    let mut replica = Replica::of_one();
-    replica.ok(SwitchFormat { to: 3 });
-    replica.ok(create("a", |_| {}));
-    replica.ok(SwitchFormat { to: 4 });
-    assert_eq!(replica.no(create("b", |_| {})), Reject::Revoked);
+fn format_4_rejects_unknown_principals() {
+    let mut replica = Replica::single_node();
+    replica.expect_ok(SwitchFormat { to: 3 });
+    replica.expect_ok(create("a", |_| {}));
+    replica.expect_ok(SwitchFormat { to: 4 });
+    assert_eq!(replica.expect_rejection(create("b", |_| {})), Reject::Revoked);
     replica.by = Principal::Token(TokenId(id(1)));
-    replica.ok(create("b", |_| {}));
+    replica.expect_ok(create("b", |_| {}));
 }

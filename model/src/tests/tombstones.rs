@@ -6,8 +6,8 @@ use super::audit::audited;
 use super::changes::*;
 use super::replica::*;
 use crate::{
-    Change, DisableVersion, Forbidden, Plan, ScheduleVersionDestruction, Step, TakeStep, Tombstone,
-    Tombstones, view,
+    Change, DisableVersion, LifecycleStep, ScheduleVersionDestruction, SuccessionPlan, TakeStep,
+    Tombstone, TombstoneState, Tombstones, view,
 };
 
 fn all(replica: &Replica, page: usize) -> Vec<Tombstone> {
@@ -24,38 +24,38 @@ fn all(replica: &Replica, page: usize) -> Vec<Tombstone> {
 }
 
 #[test]
-fn all_that_is_forbidden_is_named_and_nothing_else() {
-    let mut replica = Replica::of_one();
+fn tombstones_list_exactly_the_unusable_keys() {
+    let mut replica = Replica::single_node();
     assert_eq!(all(&replica, 10), []);
     for name in ["alive", "disabled", "doomed", "gone", "rotated"] {
-        replica.ok(create(name, |_| {}));
+        replica.expect_ok(create(name, |_| {}));
     }
-    replica.ok(schedule_destruction("gone", None));
-    replica.pass(DAY);
-    replica.ok(disable("disabled"));
-    replica.ok(schedule_destruction("doomed", None));
+    replica.expect_ok(schedule_destruction("gone", None));
+    replica.advance_time(DAY);
+    replica.expect_ok(disable("disabled"));
+    replica.expect_ok(schedule_destruction("doomed", None));
     for from in 1..=3 {
-        replica.ok(rotate("rotated", from));
+        replica.expect_ok(rotate("rotated", from));
     }
-    replica.ok(DisableVersion { target: target("rotated"), version: V1 });
+    replica.expect_ok(DisableVersion { target: target("rotated"), version: V1 });
     let version = Change::from(ScheduleVersionDestruction {
         target: target("rotated"),
         version: V2,
         after: None,
     });
-    replica.ok(version);
+    replica.expect_ok(version);
 
     let at = replica.now.plus(DAY);
-    let stone = |name: &str, version, forbidden| {
+    let tombstone = |name: &str, version, forbidden| {
         let key = replica.key(name).id;
         Tombstone { key, version, forbidden, final_phase: None, still_processes: false }
     };
     let expected = [
-        stone("disabled", None, Forbidden::Disabled),
-        stone("doomed", None, Forbidden::DestructionScheduled { at }),
-        stone("gone", None, Forbidden::Destroyed),
-        stone("rotated", Some(V1), Forbidden::Disabled),
-        stone("rotated", Some(V2), Forbidden::DestructionScheduled { at }),
+        tombstone("disabled", None, TombstoneState::Disabled),
+        tombstone("doomed", None, TombstoneState::DestructionScheduled { at }),
+        tombstone("gone", None, TombstoneState::Destroyed),
+        tombstone("rotated", Some(V1), TombstoneState::Disabled),
+        tombstone("rotated", Some(V2), TombstoneState::DestructionScheduled { at }),
     ];
     for page in [1, 2, 5, 100] {
         assert_eq!(all(&replica, page), expected, "in pages of {page} keys");
@@ -64,27 +64,27 @@ fn all_that_is_forbidden_is_named_and_nothing_else() {
 
 #[test]
 fn a_restore_reproduces_the_state_and_phase_of_keys_and_versions() {
-    let compromise = || Step::Compromise { occurred_at: None, reason: "leaked".into() };
-    let schedule = Step::ScheduleDestruction { at: audited().now.plus(DAY) };
+    let compromise = || LifecycleStep::Compromise { occurred_at: None, reason: "leaked".into() };
+    let schedule = LifecycleStep::ScheduleDestruction { at: audited().now.plus(DAY) };
     for steps in [
-        vec![Step::Suspend],
-        vec![Step::Deactivate],
+        vec![LifecycleStep::Suspend],
+        vec![LifecycleStep::Deactivate],
         vec![compromise()],
-        vec![Step::Deactivate, Step::Disable],
-        vec![compromise(), Step::Disable],
+        vec![LifecycleStep::Deactivate, LifecycleStep::Disable],
+        vec![compromise(), LifecycleStep::Disable],
         vec![compromise(), schedule],
     ] {
         for version in [None, Some(V1)] {
             let (mut backup, mut live) = (audited(), audited());
             for step in &steps {
-                live.ok(TakeStep { target: target("k"), version, step: step.clone() });
+                live.expect_ok(TakeStep { target: target("k"), version, step: step.clone() });
             }
             let tombstones =
                 Some(Tombstones { cluster: None, index: live.index, list: all(&live, 9) });
-            backup.succeed(&Plan { tombstones, ..plan(&backup) }).unwrap();
+            backup.create_successor(&SuccessionPlan { tombstones, ..plan(&backup) }).unwrap();
             let lifecycle = |replica: &Replica| {
-                let (key, held) = (replica.key("k"), replica.version("k", V1));
-                (key.state, key.life.phase, held.state, held.phase)
+                let (key, stored) = (replica.key("k"), replica.version("k", V1));
+                (key.state, key.life.phase, stored.state, stored.phase)
             };
             assert_eq!(lifecycle(&backup), lifecycle(&live), "{steps:?} of {version:?}");
         }

@@ -1,13 +1,16 @@
 //! Stores the audit log's witnesses and their latest cosignatures.
 
 use super::change::{KeepCosignature, WitnessChange};
-use super::state::{Witness, Witnessed};
+use super::state::{Witness, WitnessCosignature};
 use super::view;
-use crate::machine::tables::{WITNESS, WITNESSED, key_of};
-use crate::machine::{Applying, Broken, Receipt, Records, Stop};
+use crate::machine::tables::{WITNESS, WITNESSED, record_key};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, StateReadError};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn change_witnesses(&mut self, change: &WitnessChange) -> Result<Receipt, Stop> {
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn change_witnesses(
+        &mut self,
+        change: &WitnessChange,
+    ) -> Result<Receipt, ApplyError> {
         match change {
             WitnessChange::SetWitnesses(it) => self.set_witnesses(&it.0)?,
             WitnessChange::KeepCosignature(it) => self.keep_cosignature(it)?,
@@ -15,48 +18,53 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    fn set_witnesses(&mut self, new: &[Witness]) -> Result<(), Broken> {
+    fn set_witnesses(&mut self, new: &[Witness]) -> Result<(), StateReadError> {
         let old = view::witnesses(&self.draft)?;
         for (witness, _) in &old {
-            self.draft.remove(place(WITNESS, witness));
-            self.draft.remove(place(WITNESSED, witness));
+            self.draft.remove(witness_record_key(WITNESS, witness));
+            self.draft.remove(witness_record_key(WITNESSED, witness));
         }
-        let nothing = self.nothing_witnessed();
+        let nothing = self.empty_cosignature();
         for witness in new {
             let kept = old.iter().find(|(known, _)| known.vkey == witness.vkey);
-            self.draft.put(place(WITNESS, witness), witness);
-            self.draft.put(place(WITNESSED, witness), kept.map_or(&nothing, |(_, last)| last));
+            self.draft.put(witness_record_key(WITNESS, witness), witness);
+            self.draft.put(
+                witness_record_key(WITNESSED, witness),
+                kept.map_or(&nothing, |(_, last)| last),
+            );
         }
         Ok(())
     }
 
-    fn keep_cosignature(&mut self, keep: &KeepCosignature) -> Result<(), Broken> {
+    fn keep_cosignature(&mut self, keep: &KeepCosignature) -> Result<(), StateReadError> {
         let KeepCosignature { vkey, size, signature, proof_start } = keep.clone();
         let mut all = view::witnesses(&self.draft)?.into_iter();
         if let Some((witness, last)) =
             all.find(|(witness, last)| witness.vkey == vkey && last.size <= size)
         {
             let at = if last.size == size { last.at } else { self.now };
-            self.draft
-                .put(place(WITNESSED, &witness), &Witnessed { size, at, signature, proof_start });
+            self.draft.put(
+                witness_record_key(WITNESSED, &witness),
+                &WitnessCosignature { size, at, signature, proof_start },
+            );
         }
         Ok(())
     }
 
     /// Resets all witness cosignatures when a restore gives the audit log a new origin, which no
     /// witness has seen.
-    pub(crate) fn forget_cosignatures(&mut self) -> Result<(), Broken> {
+    pub(crate) fn reset_cosignatures(&mut self) -> Result<(), StateReadError> {
         for (witness, _) in view::witnesses(&self.draft)? {
-            self.draft.put(place(WITNESSED, &witness), &self.nothing_witnessed());
+            self.draft.put(witness_record_key(WITNESSED, &witness), &self.empty_cosignature());
         }
         Ok(())
     }
 
-    fn nothing_witnessed(&self) -> Witnessed {
-        Witnessed { at: self.now, ..Witnessed::default() }
+    fn empty_cosignature(&self) -> WitnessCosignature {
+        WitnessCosignature { at: self.now, ..WitnessCosignature::default() }
     }
 }
 
-fn place(table: u8, witness: &Witness) -> Vec<u8> {
-    key_of(table, &[witness.name.as_bytes()])
+fn witness_record_key(table: u8, witness: &Witness) -> Vec<u8> {
+    record_key(table, &[witness.name.as_bytes()])
 }

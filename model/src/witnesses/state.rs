@@ -16,7 +16,7 @@ pub struct Witness {
 
 /// The last checkpoint that a witness cosigned. `size` is 0 if it has cosigned none.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Witnessed {
+pub struct WitnessCosignature {
     pub size: u64,
     /// When the witness first cosigned a checkpoint of this size.
     pub at: Time,

@@ -1,11 +1,13 @@
 //! Read-only queries for audit log witnesses.
 
-use super::state::{Witness, Witnessed};
+use super::state::{Witness, WitnessCosignature};
 use crate::machine::records::table;
-use crate::machine::{Broken, Records, tables};
+use crate::machine::{Records, StateReadError, tables};
 
 /// Returns all witnesses with their latest cosignatures, ordered by name.
-pub fn witnesses(records: &impl Records) -> Result<Vec<(Witness, Witnessed)>, Broken> {
+pub fn witnesses(
+    records: &impl Records,
+) -> Result<Vec<(Witness, WitnessCosignature)>, StateReadError> {
     Ok(table(records, tables::WITNESS)?
         .into_iter()
         .zip(table(records, tables::WITNESSED)?)

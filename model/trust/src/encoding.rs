@@ -11,7 +11,7 @@ const FORMAT: u8 = 1;
 
 /// Why bytes could not be decoded.
 #[derive(Clone, Debug, Error, PartialEq)]
-pub enum Undecodable {
+pub enum RecordDecodeError {
     #[error("there are no bytes")]
     Empty,
     #[error("format {found} is unknown, this program reads format {FORMAT}")]
@@ -26,16 +26,16 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![FORMAT]).expect("writing to memory does not fail")
 }
 
-pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Undecodable> {
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordDecodeError> {
     let (value, rest) = decode_first(bytes)?;
-    if rest.is_empty() { Ok(value) } else { Err(Undecodable::Trailing(rest.len())) }
+    if rest.is_empty() { Ok(value) } else { Err(RecordDecodeError::Trailing(rest.len())) }
 }
 
 /// Decodes one value and returns it with the remaining bytes.
-pub fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Undecodable> {
-    let (format, body) = bytes.split_first().ok_or(Undecodable::Empty)?;
+pub fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), RecordDecodeError> {
+    let (format, body) = bytes.split_first().ok_or(RecordDecodeError::Empty)?;
     if *format != FORMAT {
-        return Err(Undecodable::Format { found: *format });
+        return Err(RecordDecodeError::Format { found: *format });
     }
-    postcard::take_from_bytes(body).map_err(|error| Undecodable::Malformed(error.to_string()))
+    postcard::take_from_bytes(body).map_err(|error| RecordDecodeError::Malformed(error.to_string()))
 }

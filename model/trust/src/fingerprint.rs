@@ -4,26 +4,26 @@ use sha2::{Digest, Sha256};
 
 /// The fingerprint of a node's two public keys, as the node itself shows it.
 pub fn fingerprint(enrolment: &[u8], identity: &[u8]) -> String {
-    groups(b"strongroom.enrol.v1", &[enrolment, identity])
+    grouped_digest(b"strongroom.enrol.v1", &[enrolment, identity])
 }
 
 /// Hashes a label and length-prefixed parts with SHA-256, and formats the first 250 bits as ten
 /// groups of five base-32 digits.
-pub(crate) fn groups(label: &[u8], parts: &[&[u8]]) -> String {
+pub(crate) fn grouped_digest(label: &[u8], parts: &[&[u8]]) -> String {
     const DIGITS: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
     let digest = digest(label, parts);
-    let (mut text, mut bits, mut held) = (String::new(), 0u32, 0u32);
+    let (mut text, mut bits, mut bit_count) = (String::new(), 0u32, 0u32);
     for byte in digest {
         bits = (bits << 8) | u32::from(byte);
-        held += 8;
-        while held >= 5 && text.len() < 59 {
-            held -= 5;
+        bit_count += 8;
+        while bit_count >= 5 && text.len() < 59 {
+            bit_count -= 5;
             if text.len() % 6 == 5 {
                 text.push('-');
             }
-            text.push(char::from(DIGITS[(bits >> held) as usize & 31]));
+            text.push(char::from(DIGITS[(bits >> bit_count) as usize & 31]));
         }
-        bits &= (1 << held) - 1;
+        bits &= (1 << bit_count) - 1;
     }
     text
 }

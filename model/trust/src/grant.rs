@@ -30,8 +30,8 @@ impl GrantStatement {
     }
 
     /// Whether the grant allows a node with this name to join.
-    pub fn fits(&self, name: &str) -> bool {
-        name_fits(self.name.as_deref(), self.name_pattern.as_deref(), name)
+    pub fn allows_name(&self, name: &str) -> bool {
+        is_name_allowed(self.name.as_deref(), self.name_pattern.as_deref(), name)
     }
 }
 
@@ -54,7 +54,7 @@ pub struct Voucher {
 
 /// Whether `name` equals `only` and matches `pattern`, in which `*` is a wildcard. A constraint
 /// that is `None` allows every name.
-pub fn name_fits(only: Option<&str>, pattern: Option<&str>, name: &str) -> bool {
+pub fn is_name_allowed(only: Option<&str>, pattern: Option<&str>, name: &str) -> bool {
     only.is_none_or(|only| only == name) && pattern.is_none_or(|pattern| matches(pattern, name))
 }
 
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_star_stands_for_any_run() {
+    fn wildcard_matches_any_substring() {
         for (pattern, name, fits) in [
             ("n1", "n1", true),
             ("n1", "n12", false),
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_of_many_stars_is_judged_at_once() {
+    fn many_wildcards_do_not_cause_backtracking() {
         assert!(!matches(&format!("{}b", "*a".repeat(500)), &"a".repeat(100_000)));
     }
 }

@@ -4,7 +4,7 @@ use model_types::{KitId, Lineage};
 use serde::{Deserialize, Serialize};
 
 use crate::encode;
-use crate::fingerprint::groups;
+use crate::fingerprint::grouped_digest;
 
 /// Describes a recovery kit: an offline key pair to which every KEK is escrowed.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -23,7 +23,7 @@ pub struct KitStatement {
 
 impl KitStatement {
     /// The domain separation label with which new operators endorse an existing recovery kit.
-    pub const VOUCHED: &str = "recovery-kit";
+    pub const ENDORSEMENT_LABEL: &str = "recovery-kit";
 
     /// Encodes the statement for signing.
     pub fn to_bytes(&self) -> Vec<u8> {
@@ -33,6 +33,6 @@ impl KitStatement {
     /// Returns the fingerprint of the kit's id and public key, which operators compare before they
     /// sign.
     pub fn fingerprint(&self) -> String {
-        groups(b"strongroom.kit.v1", &[&self.id.0, &self.public])
+        grouped_digest(b"strongroom.kit.v1", &[&self.id.0, &self.public])
     }
 }

@@ -15,12 +15,15 @@ mod pinned;
 mod settings;
 pub mod signature;
 
-pub use encoding::{Undecodable, decode, decode_first, encode};
+pub use encoding::{RecordDecodeError, decode, decode_first, encode};
 pub use fingerprint::fingerprint;
-pub use grant::{AdmissionGrant, GrantStatement, Voucher, name_fits};
+pub use grant::{AdmissionGrant, GrantStatement, Voucher, is_name_allowed};
 pub use kit::KitStatement;
-pub use member::Statement;
-pub use operators::{NoOperators, Operators, OperatorsLink, OperatorsStatement};
-pub use pinned::{Pinned, Refused, Unfollowed, attribute, proved_link, verify_link};
-pub use settings::{Loosening, NamesStatement, SettingsStatement};
+pub use member::MemberStatement;
+pub use operators::{OperatorSetError, Operators, OperatorsLink, OperatorsStatement};
+pub use pinned::{
+    OperatorChainError, StatementError, TrustRoot, identify_signers, verify_link,
+    verify_new_operators,
+};
+pub use settings::{NamesStatement, SafeguardOverride, SettingsStatement};
 pub use signature::{OperatorPublic, Signature};

@@ -8,7 +8,7 @@ use crate::{encode, fingerprint};
 /// Binds a member's id and name to its public keys. Every node verifies it against the operator
 /// keys that it pinned when it joined, so the replicated state alone cannot introduce a member.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Statement {
+pub struct MemberStatement {
     pub lineage: Lineage,
     pub node: NodeId,
     pub name: String,
@@ -18,9 +18,9 @@ pub struct Statement {
     pub identity: Vec<u8>,
 }
 
-impl Statement {
+impl MemberStatement {
     /// The domain separation label with which new operators endorse an existing member.
-    pub const VOUCHED: &str = "member";
+    pub const ENDORSEMENT_LABEL: &str = "member";
 
     /// Encodes the statement for signing.
     pub fn to_bytes(&self) -> Vec<u8> {

@@ -19,9 +19,9 @@ pub struct Operators {
 
 /// Why a set of operator keys is invalid.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-pub enum NoOperators {
+pub enum OperatorSetError {
     #[error("an operator key is named twice")]
-    NamedTwice,
+    DuplicateKey,
     #[error(
         "the threshold must be from 1 to the number of operator keys, got {threshold} of {keys}"
     )]
@@ -35,14 +35,14 @@ impl Operators {
 
     /// Checks that the keys are distinct and that the threshold is between 1 and the number of
     /// keys.
-    pub fn check(&self) -> Result<(), NoOperators> {
+    pub fn check(&self) -> Result<(), OperatorSetError> {
         let distinct: BTreeSet<_> = self.keys.iter().collect();
         let (keys, threshold) = (self.keys.len(), usize::from(self.threshold));
         if distinct.len() != keys {
-            return Err(NoOperators::NamedTwice);
+            return Err(OperatorSetError::DuplicateKey);
         }
         if threshold == 0 || threshold > keys {
-            return Err(NoOperators::Threshold { threshold, keys });
+            return Err(OperatorSetError::Threshold { threshold, keys });
         }
         Ok(())
     }
@@ -64,7 +64,7 @@ pub struct OperatorsStatement {
     pub number: u32,
     pub before: Operators,
     pub after: Operators,
-    /// The digests ([`OperatorsStatement::vouch`]) of earlier statements that stay valid. Listing
+    /// The digests ([`OperatorsStatement::endorsement_digest`]) of earlier statements that stay valid. Listing
     /// them ensures that a stolen former operator key cannot sign new ones.
     pub vouched: Vec<[u8; 32]>,
 }
@@ -76,7 +76,7 @@ impl OperatorsStatement {
     }
 
     /// Returns the digest with which new operators endorse an earlier signed statement.
-    pub fn vouch(purpose: &str, statement: &[u8]) -> [u8; 32] {
+    pub fn endorsement_digest(purpose: &str, statement: &[u8]) -> [u8; 32] {
         digest(b"strongroom.vouch.v1", &[purpose.as_bytes(), statement])
     }
 }

@@ -13,13 +13,13 @@ use thiserror::Error;
 
 use crate::signature::{self, OperatorPublic, Signature};
 use crate::{
-    AdmissionGrant, GrantStatement, KitStatement, NamesStatement, Operators, OperatorsLink,
-    OperatorsStatement, SettingsStatement, Statement, Voucher, decode, encode,
+    AdmissionGrant, GrantStatement, KitStatement, MemberStatement, NamesStatement, Operators,
+    OperatorsLink, OperatorsStatement, SettingsStatement, Voucher, decode, encode,
 };
 
 /// A node's root of trust: the operator keys and cluster lineage that it has pinned locally.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Pinned {
+pub struct TrustRoot {
     pub lineage: Lineage,
     /// The current operator keys and signature threshold.
     pub operators: Operators,
@@ -32,60 +32,60 @@ pub struct Pinned {
 
 /// Why a signed statement failed verification.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
-pub enum Refused {
+pub enum StatementError {
     #[error("the statement does not decode")]
     Malformed,
     #[error("the statement is about node {found}, expected node {expected}")]
-    OtherNode { expected: NodeId, found: NodeId },
+    NodeMismatch { expected: NodeId, found: NodeId },
     #[error("the statement is for another lineage, {found}")]
     ForeignLineage { found: Lineage },
     #[error("the statement names {found:?}, expected {expected:?}")]
-    OtherName { expected: String, found: String },
+    NameMismatch { expected: String, found: String },
     #[error("{found} operators signed the statement, expected {expected}")]
     TooFewSigners { expected: u16, found: usize },
     #[error("the grant does not allow the node name {0}")]
     NotGranted(String),
     #[error("the grant's key did not sign the statement")]
-    NotVouched,
+    BadGrantSignature,
     #[error("the change of operators does not start from the pinned operators")]
-    NoLink,
+    BrokenChain,
     #[error("not every new operator signed the change")]
-    NotProved,
+    MissingNewOperator,
 }
 
 /// A change of operators that failed verification, so the node keeps its previously pinned keys.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
-#[error("change {number} of the operators is not accepted: {refused}")]
-pub struct Unfollowed {
+#[error("change {number} of the operators is not accepted: {cause}")]
+pub struct OperatorChainError {
     pub number: u32,
-    pub refused: Refused,
+    pub cause: StatementError,
 }
 
-impl Pinned {
+impl TrustRoot {
     /// Pins the initial operators of a cluster.
-    pub fn first(lineage: Lineage, operators: Operators) -> Self {
+    pub fn initial(lineage: Lineage, operators: Operators) -> Self {
         Self { lineage, operators, number: 0, vouched: BTreeSet::new() }
     }
 
     /// Pins the operators and endorsements found in a state that is already trusted. Used by
     /// restore and recovery, which have no other root of trust.
     pub fn latest(lineage: Lineage, operators: Operators, links: &[OperatorsLink]) -> Self {
-        let latest = links.last().and_then(|link| proved_link(lineage, link).ok());
+        let latest = links.last().and_then(|link| verify_new_operators(lineage, link).ok());
         match latest.filter(|statement| statement.after == operators) {
-            Some(statement) => Self::of_link(lineage, statement),
-            None => Self::first(lineage, operators),
+            Some(statement) => Self::from_link(lineage, statement),
+            None => Self::initial(lineage, operators),
         }
     }
 
     /// Pins the new operators named in a change of operators, which the caller must have verified.
-    pub fn of_link(lineage: Lineage, statement: OperatorsStatement) -> Self {
+    pub fn from_link(lineage: Lineage, statement: OperatorsStatement) -> Self {
         let OperatorsStatement { number, after, vouched, .. } = statement;
         Self { lineage, operators: after, number, vouched: vouched.into_iter().collect() }
     }
 
     /// Follows a chain of signed operator changes and returns the updated pins. Stops at the first
     /// change that fails verification, and returns that error too.
-    pub fn after(&self, links: &[OperatorsLink]) -> (Self, Option<Unfollowed>) {
+    pub fn follow_links(&self, links: &[OperatorsLink]) -> (Self, Option<OperatorChainError>) {
         let mut pinned = self.clone();
         for link in links {
             let number = decode::<OperatorsStatement>(&link.statement)
@@ -94,8 +94,10 @@ impl Pinned {
                 continue;
             }
             match verify_link(pinned.lineage, pinned.number, &pinned.operators, link) {
-                Ok(statement) => pinned = Self::of_link(pinned.lineage, statement),
-                Err(refused) => return (pinned, Some(Unfollowed { number, refused })),
+                Ok(statement) => pinned = Self::from_link(pinned.lineage, statement),
+                Err(refused) => {
+                    return (pinned, Some(OperatorChainError { number, cause: refused }));
+                }
             }
         }
         (pinned, None)
@@ -108,19 +110,23 @@ impl Pinned {
         node: NodeId,
         bytes: &[u8],
         signatures: &[Signature],
-    ) -> Result<Statement, Refused> {
-        let statement: Statement = self.read(bytes, |statement: &Statement| statement.lineage)?;
+    ) -> Result<MemberStatement, StatementError> {
+        let statement: MemberStatement =
+            self.decode_statement(bytes, |statement: &MemberStatement| statement.lineage)?;
         if statement.node != node {
-            return Err(Refused::OtherNode { expected: node, found: statement.node });
+            return Err(StatementError::NodeMismatch { expected: node, found: statement.node });
         }
-        if self.vouched.contains(&OperatorsStatement::vouch(Statement::VOUCHED, bytes)) {
+        if self.vouched.contains(&OperatorsStatement::endorsement_digest(
+            MemberStatement::ENDORSEMENT_LABEL,
+            bytes,
+        )) {
             return Ok(statement);
         }
         // A member admitted under a grant has a single signature field, which holds an encoded
         // `Voucher`.
         let voucher = match signatures {
             [Signature { bytes, .. }] if bytes.len() != signature::BYTES => {
-                Some(decode::<Voucher>(bytes).map_err(|_| Refused::Malformed)?)
+                Some(decode::<Voucher>(bytes).map_err(|_| StatementError::Malformed)?)
             }
             _ => None,
         };
@@ -136,22 +142,23 @@ impl Pinned {
     fn check_voucher(
         &self,
         voucher: &Voucher,
-        statement: &Statement,
+        statement: &MemberStatement,
         bytes: &[u8],
-    ) -> Result<(), Refused> {
+    ) -> Result<(), StatementError> {
         let grant = self.verify_grant(&voucher.grant)?;
-        if !grant.fits(&statement.name) {
-            return Err(Refused::NotGranted(statement.name.clone()));
+        if !grant.allows_name(&statement.name) {
+            return Err(StatementError::NotGranted(statement.name.clone()));
         }
         OperatorPublic(grant.key)
             .verify(signature::GRANTED_MEMBER, bytes, &voucher.signature)
-            .map_err(|_| Refused::NotVouched)
+            .map_err(|_| StatementError::BadGrantSignature)
     }
 
     /// Verifies the operators' signatures on an admission grant and returns its statement.
-    pub fn verify_grant(&self, grant: &AdmissionGrant) -> Result<GrantStatement, Refused> {
+    pub fn verify_grant(&self, grant: &AdmissionGrant) -> Result<GrantStatement, StatementError> {
         let AdmissionGrant { statement: bytes, signatures } = grant;
-        let statement = self.read(bytes, |statement: &GrantStatement| statement.lineage)?;
+        let statement =
+            self.decode_statement(bytes, |statement: &GrantStatement| statement.lineage)?;
         check_signers(&self.operators, signature::GRANT, bytes, signatures)?;
         Ok(statement)
     }
@@ -161,9 +168,13 @@ impl Pinned {
         &self,
         bytes: &[u8],
         signatures: &[Signature],
-    ) -> Result<KitStatement, Refused> {
-        let statement = self.read(bytes, |statement: &KitStatement| statement.lineage)?;
-        if !self.vouched.contains(&OperatorsStatement::vouch(KitStatement::VOUCHED, bytes)) {
+    ) -> Result<KitStatement, StatementError> {
+        let statement =
+            self.decode_statement(bytes, |statement: &KitStatement| statement.lineage)?;
+        if !self.vouched.contains(&OperatorsStatement::endorsement_digest(
+            KitStatement::ENDORSEMENT_LABEL,
+            bytes,
+        )) {
             check_signers(&self.operators, signature::KIT, bytes, signatures)?;
         }
         Ok(statement)
@@ -174,8 +185,9 @@ impl Pinned {
         &self,
         bytes: &[u8],
         signatures: &[Signature],
-    ) -> Result<SettingsStatement, Refused> {
-        let statement = self.read(bytes, |statement: &SettingsStatement| statement.lineage)?;
+    ) -> Result<SettingsStatement, StatementError> {
+        let statement =
+            self.decode_statement(bytes, |statement: &SettingsStatement| statement.lineage)?;
         check_signers(&self.operators, signature::SETTINGS, bytes, signatures)?;
         Ok(statement)
     }
@@ -186,21 +198,25 @@ impl Pinned {
         &self,
         names: &BTreeSet<String>,
         signatures: &[Signature],
-    ) -> Result<(), Refused> {
+    ) -> Result<(), StatementError> {
         let statement = NamesStatement { lineage: self.lineage, names: names.clone() };
         check_signers(&self.operators, signature::NAMES, &encode(&statement), signatures)
     }
 
     /// Decodes a canonically encoded statement and checks that it is for the pinned cluster
     /// lineage.
-    fn read<T: DeserializeOwned + Serialize>(
+    fn decode_statement<T: DeserializeOwned + Serialize>(
         &self,
         bytes: &[u8],
         lineage: impl FnOnce(&T) -> Lineage,
-    ) -> Result<T, Refused> {
-        let statement = exact(bytes)?;
+    ) -> Result<T, StatementError> {
+        let statement = decode_canonical(bytes)?;
         let found = lineage(&statement);
-        if found == self.lineage { Ok(statement) } else { Err(Refused::ForeignLineage { found }) }
+        if found == self.lineage {
+            Ok(statement)
+        } else {
+            Err(StatementError::ForeignLineage { found })
+        }
     }
 }
 
@@ -211,10 +227,10 @@ pub fn verify_link(
     number: u32,
     before: &Operators,
     link: &OperatorsLink,
-) -> Result<OperatorsStatement, Refused> {
-    let statement = proved_link(lineage, link)?;
+) -> Result<OperatorsStatement, StatementError> {
+    let statement = verify_new_operators(lineage, link)?;
     if statement.before != *before || statement.number != number.saturating_add(1) {
-        return Err(Refused::NoLink);
+        return Err(StatementError::BrokenChain);
     }
     check_signers(before, signature::OPERATORS, &link.statement, &link.signatures)?;
     Ok(statement)
@@ -222,27 +238,30 @@ pub fn verify_link(
 
 /// Verifies only that every new operator signed a change of operators. This does not prove that the
 /// previous operators approved it.
-pub fn proved_link(lineage: Lineage, link: &OperatorsLink) -> Result<OperatorsStatement, Refused> {
-    let statement: OperatorsStatement = exact(&link.statement)?;
+pub fn verify_new_operators(
+    lineage: Lineage,
+    link: &OperatorsLink,
+) -> Result<OperatorsStatement, StatementError> {
+    let statement: OperatorsStatement = decode_canonical(&link.statement)?;
     if statement.after.check().is_err() {
-        return Err(Refused::Malformed);
+        return Err(StatementError::Malformed);
     }
     if statement.lineage != lineage {
-        return Err(Refused::ForeignLineage { found: statement.lineage });
+        return Err(StatementError::ForeignLineage { found: statement.lineage });
     }
     let all = Operators {
         threshold: u16::try_from(statement.after.keys.len()).unwrap_or(u16::MAX),
         ..statement.after.clone()
     };
     check_signers(&all, signature::OPERATORS, &link.statement, &link.signatures)
-        .map_err(|_| Refused::NotProved)?;
+        .map_err(|_| StatementError::MissingNewOperator)?;
     Ok(statement)
 }
 
 /// Splits concatenated 64-byte signatures and finds the operator key that made each one.
 ///
 /// Signatures that match none of the keys are dropped.
-pub fn attribute(
+pub fn identify_signers(
     keys: &[[u8; 32]],
     domain: &str,
     statement: &[u8],
@@ -258,9 +277,9 @@ pub fn attribute(
 }
 
 /// Decodes a signed statement, rejecting non-canonical encodings.
-fn exact<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> Result<T, Refused> {
-    let statement: T = decode(bytes).map_err(|_| Refused::Malformed)?;
-    if encode(&statement) == bytes { Ok(statement) } else { Err(Refused::Malformed) }
+fn decode_canonical<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> Result<T, StatementError> {
+    let statement: T = decode(bytes).map_err(|_| StatementError::Malformed)?;
+    if encode(&statement) == bytes { Ok(statement) } else { Err(StatementError::Malformed) }
 }
 
 fn check_signers(
@@ -268,7 +287,7 @@ fn check_signers(
     domain: &str,
     bytes: &[u8],
     signatures: &[Signature],
-) -> Result<(), Refused> {
+) -> Result<(), StatementError> {
     // Verify at most one signature per operator. Unauthenticated peers can submit statements, and
     // must not be able to exhaust the CPU with forged signatures.
     let signed = |key: &&[u8; 32]| {
@@ -281,7 +300,7 @@ fn check_signers(
     // A threshold of zero would accept unsigned statements.
     let expected = operators.threshold.max(1);
     if signers.len() < usize::from(expected) {
-        return Err(Refused::TooFewSigners { expected, found: signers.len() });
+        return Err(StatementError::TooFewSigners { expected, found: signers.len() });
     }
     Ok(())
 }

@@ -12,20 +12,20 @@ pub struct SettingsStatement {
     pub lineage: Lineage,
     pub cluster: ClusterId,
     /// The exact list of safeguards that the change weakens.
-    pub allows: Vec<Loosening>,
+    pub allows: Vec<SafeguardOverride>,
     pub expires_at: Time,
 }
 
 impl SettingsStatement {
     /// The longest validity of an approval, so that old signatures cannot be combined with a token
     /// stolen later.
-    pub const VALID_MAX: Span = Span::from_hours(24);
+    pub const VALIDITY_MAX: Span = Span::from_hours(24);
 }
 
 /// A weakening of a safeguard that needs operator approval. The encoding is signed, so only append
 /// variants.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub enum Loosening {
+pub enum SafeguardOverride {
     MinDestructionAfter(Span),
     /// Enables development mode, after which weakening a safeguard needs no signatures.
     Development,
@@ -46,14 +46,18 @@ pub enum Loosening {
     },
 }
 
-impl Loosening {
-    pub fn of_retention(in_force: Retention, wanted: Option<Retention>) -> Option<Self> {
+impl SafeguardOverride {
+    pub fn for_retention(in_force: Retention, wanted: Option<Retention>) -> Option<Self> {
         wanted.filter(|wanted| *wanted < in_force).map(Self::AuditRetention)
     }
 
     /// Returns the approvals that a settings change needs in a production cluster. `in_force` is
     /// the current key destruction delay, and `wait` the requested one.
-    pub fn of(in_force: Span, wait: Option<Span>, development: Option<bool>) -> Vec<Self> {
+    pub fn for_settings(
+        in_force: Span,
+        wait: Option<Span>,
+        development: Option<bool>,
+    ) -> Vec<Self> {
         let wait = wait.filter(|wait| *wait < in_force.min(Span::from_hours(24)));
         let development = (development == Some(true)).then_some(Self::Development);
         wait.map(Self::MinDestructionAfter).into_iter().chain(development).collect()
@@ -81,7 +85,7 @@ mod tests {
             (1, 1, false),
             (0, 2, false),
         ] {
-            let found = Loosening::of(
+            let found = SafeguardOverride::for_settings(
                 Span::from_hours(in_force),
                 Some(Span::from_hours(wait)),
                 Some(false),

@@ -44,17 +44,24 @@ pub struct Signature {
 /// The signature is not valid for this key, domain and message.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("the signature is not valid")]
-pub struct Unsigned;
+pub struct OperatorSignatureError;
 
 /// An operator's raw Ed25519 public key.
 #[derive(Clone, Copy, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct OperatorPublic(pub [u8; 32]);
 
 impl OperatorPublic {
-    pub fn verify(&self, domain: &str, message: &[u8], signature: &[u8]) -> Result<(), Unsigned> {
-        let key = VerifyingKey::from_bytes(&self.0).map_err(|_| Unsigned)?;
-        let signature = ed25519_dalek::Signature::from_slice(signature).map_err(|_| Unsigned)?;
-        key.verify_strict(&separated(domain, message), &signature).map_err(|_| Unsigned)
+    pub fn verify(
+        &self,
+        domain: &str,
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), OperatorSignatureError> {
+        let key = VerifyingKey::from_bytes(&self.0).map_err(|_| OperatorSignatureError)?;
+        let signature =
+            ed25519_dalek::Signature::from_slice(signature).map_err(|_| OperatorSignatureError)?;
+        key.verify_strict(&domain_separated(domain, message), &signature)
+            .map_err(|_| OperatorSignatureError)
     }
 }
 
@@ -66,7 +73,7 @@ impl fmt::Debug for OperatorPublic {
 }
 
 /// Returns the bytes to sign: the message with its domain separation prefix.
-pub fn separated(domain: &str, message: &[u8]) -> Vec<u8> {
+pub fn domain_separated(domain: &str, message: &[u8]) -> Vec<u8> {
     let length = u16::try_from(domain.len()).expect("domains are short constants of this program");
     let mut bytes = b"strongroom.signature.v1\0".to_vec();
     bytes.extend_from_slice(&length.to_be_bytes());

@@ -4,20 +4,20 @@ use crypto::sign::OperatorKey;
 use model_types::{KitId, Lineage, MemberRole, NodeId, Time, TokenId};
 use trust::signature::{GRANT, GRANTED_MEMBER, KIT, MEMBER, Signature};
 use trust::{
-    AdmissionGrant, GrantStatement, KitStatement, Operators, Pinned, Refused, Statement, Voucher,
-    attribute, encode,
+    AdmissionGrant, GrantStatement, KitStatement, MemberStatement, Operators, StatementError,
+    TrustRoot, Voucher, encode, identify_signers,
 };
 
 const LINEAGE: Lineage = Lineage([7; 16]);
 
-fn operators(count: usize, threshold: u16) -> (Vec<OperatorKey>, Pinned) {
+fn operators(count: usize, threshold: u16) -> (Vec<OperatorKey>, TrustRoot) {
     let keys: Vec<_> = (0..count).map(|_| OperatorKey::generate().unwrap()).collect();
     let operators = Operators { keys: keys.iter().map(|key| key.public().0).collect(), threshold };
-    (keys, Pinned::first(LINEAGE, operators))
+    (keys, TrustRoot::initial(LINEAGE, operators))
 }
 
-fn statement(node: u64) -> Statement {
-    Statement {
+fn statement(node: u64) -> MemberStatement {
+    MemberStatement {
         lineage: LINEAGE,
         node: NodeId(node),
         name: format!("n{node}"),
@@ -42,32 +42,32 @@ struct Node {
     signatures: Vec<Signature>,
 }
 
-fn node(statement: &Statement, signers: &[&OperatorKey]) -> Node {
+fn node(statement: &MemberStatement, signers: &[&OperatorKey]) -> Node {
     let bytes = statement.to_bytes();
     let signatures = signed_by(signers, MEMBER, &bytes);
     Node { id: statement.node, statement: bytes, signatures }
 }
 
-fn verify(pinned: &Pinned, node: &Node) -> Result<Statement, Refused> {
+fn verify(pinned: &TrustRoot, node: &Node) -> Result<MemberStatement, StatementError> {
     pinned.verify_member(node.id, &node.statement, &node.signatures)
 }
 
 #[test]
 fn only_enough_pinned_operators_admit_exactly_this_member() {
     let (keys, pinned) = operators(3, 2);
-    let (strangers, _) = operators(2, 1);
+    let (outsiders, _) = operators(2, 1);
     let (a, b) = (&keys[0], &keys[1]);
     let good = statement(4);
     assert_eq!(verify(&pinned, &node(&good, &[a, b])), Ok(good.clone()));
 
-    let few = |found| Err(Refused::TooFewSigners { expected: 2, found });
+    let few = |found| Err(StatementError::TooFewSigners { expected: 2, found });
     let mut wrong_signature = node(&good, &[a, b]);
     wrong_signature.signatures[1].bytes[3] ^= 1;
     let mut other_purpose = node(&good, &[a, b]);
     other_purpose.signatures[1].bytes = b.sign("remove", &good.to_bytes()).to_vec();
     let mut swapped_enrolment = node(&good, &[a, b]);
-    swapped_enrolment.statement = Statement { enrolment: vec![9], ..good.clone() }.to_bytes();
-    let foreign = Statement { lineage: Lineage([8; 16]), ..good.clone() };
+    swapped_enrolment.statement = MemberStatement { enrolment: vec![9], ..good.clone() }.to_bytes();
+    let foreign = MemberStatement { lineage: Lineage([8; 16]), ..good.clone() };
     let mut other_node = node(&good, &[a, b]);
     other_node.id = NodeId(5);
     let mut trailing = node(&good, &[a, b]);
@@ -77,30 +77,30 @@ fn only_enough_pinned_operators_admit_exactly_this_member() {
         ("nobody signed", node(&good, &[]), few(0)),
         ("one signed", node(&good, &[a]), few(1)),
         ("one signed twice", node(&good, &[a, a]), few(1)),
-        ("an unknown key signed", node(&good, &[a, &strangers[0], &strangers[1]]), few(1)),
+        ("an unknown key signed", node(&good, &[a, &outsiders[0], &outsiders[1]]), few(1)),
         ("a signature was changed", wrong_signature, few(1)),
         ("a signature for something else", other_purpose, few(1)),
         ("the enrolment key was swapped", swapped_enrolment, few(0)),
         (
             "another lineage",
             node(&foreign, &[a, b]),
-            Err(Refused::ForeignLineage { found: Lineage([8; 16]) }),
+            Err(StatementError::ForeignLineage { found: Lineage([8; 16]) }),
         ),
         (
             "about another node",
             other_node,
-            Err(Refused::OtherNode { expected: NodeId(5), found: NodeId(4) }),
+            Err(StatementError::NodeMismatch { expected: NodeId(5), found: NodeId(4) }),
         ),
-        ("a byte follows", trailing, Err(Refused::Malformed)),
+        ("a byte follows", trailing, Err(StatementError::Malformed)),
     ] {
         assert_eq!(verify(&pinned, &node), expected, "{case}");
     }
 }
 
 #[test]
-fn a_grant_admits_in_the_operators_place() {
+fn grant_signature_replaces_operator_signatures() {
     let (keys, pinned) = operators(3, 2);
-    let (strangers, _) = operators(2, 2);
+    let (outsiders, _) = operators(2, 2);
     let (ours, other) = (OperatorKey::generate().unwrap(), OperatorKey::generate().unwrap());
     let bounds = GrantStatement {
         lineage: LINEAGE,
@@ -119,7 +119,7 @@ fn a_grant_admits_in_the_operators_place() {
         AdmissionGrant { signatures: signed_by(&signers, GRANT, &bytes), statement: bytes }
     };
     let vouched =
-        |statement: &Statement, grant: AdmissionGrant, key: &OperatorKey, domain: &str| {
+        |statement: &MemberStatement, grant: AdmissionGrant, key: &OperatorKey, domain: &str| {
             let signature = key.sign(domain, &statement.to_bytes()).to_vec();
             let bytes = encode(&Voucher { grant, signature });
             let signatures = vec![Signature { by: key.public().0, bytes }];
@@ -131,26 +131,34 @@ fn a_grant_admits_in_the_operators_place() {
     let verified = |node: &Node| verify(&pinned, node);
     assert_eq!(verified(&vouched(&good, grant.clone(), &ours, purpose)), Ok(good.clone()));
 
-    let misfit = Statement { name: "kms-4".into(), ..good.clone() };
+    let misfit = MemberStatement { name: "kms-4".into(), ..good.clone() };
     let foreign = GrantStatement { lineage: Lineage([8; 16]), ..bounds.clone() };
-    let few = |found| Refused::TooFewSigners { expected: 2, found };
+    let few = |found| StatementError::TooFewSigners { expected: 2, found };
     let mut swapped = vouched(&good, grant.clone(), &ours, purpose);
-    swapped.statement = Statement { identity: vec![9], ..good.clone() }.to_bytes();
+    swapped.statement = MemberStatement { identity: vec![9], ..good.clone() }.to_bytes();
     for (case, node, expected) in [
         ("one operator", vouched(&good, granted(&bounds, &keys[..1]), &ours, purpose), few(1)),
-        ("strangers", vouched(&good, granted(&bounds, &strangers), &ours, purpose), few(0)),
-        ("another key", vouched(&good, grant.clone(), &other, purpose), Refused::NotVouched),
-        ("another purpose", vouched(&good, grant.clone(), &ours, MEMBER), Refused::NotVouched),
-        ("another statement", swapped, Refused::NotVouched),
+        ("strangers", vouched(&good, granted(&bounds, &outsiders), &ours, purpose), few(0)),
+        (
+            "another key",
+            vouched(&good, grant.clone(), &other, purpose),
+            StatementError::BadGrantSignature,
+        ),
+        (
+            "another purpose",
+            vouched(&good, grant.clone(), &ours, MEMBER),
+            StatementError::BadGrantSignature,
+        ),
+        ("another statement", swapped, StatementError::BadGrantSignature),
         (
             "another name",
             vouched(&misfit, grant, &ours, purpose),
-            Refused::NotGranted("kms-4".into()),
+            StatementError::NotGranted("kms-4".into()),
         ),
         (
             "another lineage",
             vouched(&good, granted(&foreign, &keys), &ours, purpose),
-            Refused::ForeignLineage { found: Lineage([8; 16]) },
+            StatementError::ForeignLineage { found: Lineage([8; 16]) },
         ),
     ] {
         assert_eq!(verified(&node), Err(expected), "{case}");
@@ -158,9 +166,9 @@ fn a_grant_admits_in_the_operators_place() {
 }
 
 #[test]
-fn a_kit_is_believed_for_its_own_statement_only() {
+fn kit_requires_signatures_on_its_own_statement() {
     let (keys, pinned) = operators(2, 2);
-    let (strangers, _) = operators(2, 1);
+    let (outsiders, _) = operators(2, 1);
     let kit = |lineage| KitStatement {
         lineage,
         id: KitId([5; 16]),
@@ -176,43 +184,43 @@ fn a_kit_is_believed_for_its_own_statement_only() {
     let bytes = good.to_bytes();
     let signed = sign(KIT, &bytes, &keys);
     assert_eq!(pinned.verify_kit(&bytes, &signed), Ok(good));
-    let few = |found| Err(Refused::TooFewSigners { expected: 2, found });
+    let few = |found| Err(StatementError::TooFewSigners { expected: 2, found });
     assert_eq!(pinned.verify_kit(&bytes, &signed[..1]), few(1));
-    let others = sign(KIT, &bytes, &strangers);
+    let others = sign(KIT, &bytes, &outsiders);
     assert_eq!(pinned.verify_kit(&bytes, &others), few(0));
     let as_member = sign(MEMBER, &bytes, &keys);
     assert_eq!(pinned.verify_kit(&bytes, &as_member), few(0));
     let foreign = kit(Lineage([8; 16])).to_bytes();
     let signed = sign(KIT, &foreign, &keys);
     let found = Lineage([8; 16]);
-    assert_eq!(pinned.verify_kit(&foreign, &signed), Err(Refused::ForeignLineage { found }));
+    assert_eq!(pinned.verify_kit(&foreign, &signed), Err(StatementError::ForeignLineage { found }));
     let longer = [&bytes[..], &[0]].concat();
-    assert_eq!(pinned.verify_kit(&longer, &signed), Err(Refused::Malformed));
+    assert_eq!(pinned.verify_kit(&longer, &signed), Err(StatementError::Malformed));
 }
 
 #[test]
-fn a_threshold_of_nobody_is_one_of_somebody() {
+fn zero_threshold_still_requires_a_signature() {
     let (_, mut pinned) = operators(1, 1);
     pinned.operators.threshold = 0;
-    let nobody = verify(&pinned, &node(&statement(1), &[]));
-    assert_eq!(nobody, Err(Refused::TooFewSigners { expected: 1, found: 0 }));
+    let unsigned = verify(&pinned, &node(&statement(1), &[]));
+    assert_eq!(unsigned, Err(StatementError::TooFewSigners { expected: 1, found: 0 }));
     assert!(pinned.operators.check().is_err());
 }
 
 #[test]
-fn signatures_find_their_signers() {
+fn signers_are_identified() {
     let (keys, pinned) = operators(2, 2);
-    let (strangers, _) = operators(1, 1);
+    let (outsiders, _) = operators(1, 1);
     let bytes = statement(1).to_bytes();
-    let signed: Vec<u8> = [&keys[1], &keys[0], &strangers[0]]
+    let signed: Vec<u8> = [&keys[1], &keys[0], &outsiders[0]]
         .iter()
         .flat_map(|key| key.sign(MEMBER, &bytes))
         .collect();
-    let found: Vec<_> = attribute(&pinned.operators.keys, MEMBER, &bytes, &signed)
+    let found: Vec<_> = identify_signers(&pinned.operators.keys, MEMBER, &bytes, &signed)
         .iter()
         .map(|signature| signature.by)
         .collect();
     assert_eq!(found, [keys[1].public().0, keys[0].public().0]);
-    assert!(attribute(&pinned.operators.keys, MEMBER, &bytes, &signed[..63]).is_empty());
-    assert!(attribute(&pinned.operators.keys, MEMBER, &bytes, &signed[128..]).is_empty());
+    assert!(identify_signers(&pinned.operators.keys, MEMBER, &bytes, &signed[..63]).is_empty());
+    assert!(identify_signers(&pinned.operators.keys, MEMBER, &bytes, &signed[128..]).is_empty());
 }

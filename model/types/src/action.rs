@@ -167,7 +167,7 @@ impl Action {
 
     /// The action's name in the audit log, which records both decrypt routes as `decrypt`.
     #[expect(clippy::wildcard_enum_match_arm, reason = "all others keep their name")]
-    pub const fn recorded(self) -> &'static str {
+    pub const fn audit_name(self) -> &'static str {
         match self {
             Self::DecryptAny => Self::Decrypt.as_str(),
             other => other.as_str(),

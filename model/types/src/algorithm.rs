@@ -196,7 +196,7 @@ mod tests {
 
     /// Existing ciphertexts, wrapped keys and stored records contain these algorithm numbers.
     #[test]
-    fn what_is_stored_of_an_algorithm_never_changes() {
+    fn stored_algorithm_numbers_never_change() {
         let stored: Vec<_> = Algorithm::ALL
             .iter()
             .map(|algorithm| (*algorithm, algorithm.material().number, algorithm.material().suite))

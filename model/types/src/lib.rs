@@ -26,7 +26,7 @@ pub mod text;
 mod time;
 mod words;
 
-pub use access::right::{Level, Right, RightGroup};
+pub use access::right::{Right, RightGroup, ScopeLevel};
 pub use access::roles::{AuthMethod, MemberRole, Minting, Roles, TokenRole};
 pub use access::scope::Scope;
 pub use action::Action;
@@ -37,7 +37,7 @@ pub use ids::{
 };
 pub use key::{Export, KeyOrder, Origin};
 pub use label::{Label, LabelError};
-pub use lifecycle::{KeyUse, Operation, Rule, State};
+pub use lifecycle::{KeyUse, Operation, State, StateRule};
 pub use long_wait::LongWait;
 pub use names::{KeyName, KeyNameError, Name, NameError, Namespace, NodeName, NodeNameError};
 pub use network::{Network, NetworkError};

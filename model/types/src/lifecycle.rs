@@ -43,17 +43,17 @@ words! {
 
 /// Whether a key state allows an operation.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Rule {
+pub enum StateRule {
     Allowed,
     /// Allowed only if the request sets `accept_compromised`.
     IfAccepted,
-    Refused,
+    Denied,
 }
 
 impl State {
     #[rustfmt::skip]
-    pub const fn rule(self, operation: Operation) -> Rule {
-        use Rule::{Allowed as Y, IfAccepted as A, Refused as N};
+    pub const fn rule(self, operation: Operation) -> StateRule {
+        use StateRule::{Allowed as Y, IfAccepted as A, Denied as N};
         let row = match self {
             //                             protect  public key  activate  enable  deactivate  schedule  maintain
             //                                 process   rotate    suspend  disable  compromise  cancel    update
@@ -71,12 +71,12 @@ impl State {
     }
 
     pub const fn allows(self, operation: Operation) -> bool {
-        matches!(self.rule(operation), Rule::Allowed)
+        matches!(self.rule(operation), StateRule::Allowed)
     }
 
     /// Builds the error message for an operation that this state forbids. `what` names the key or
     /// version.
-    pub fn refusal(self, what: &str) -> String {
+    pub fn rejection_message(self, what: &str) -> String {
         let why = match self {
             Self::PendingImport => "has no material: import it first",
             Self::PreActive => "is not active yet: activate it first",
@@ -140,7 +140,7 @@ impl KeyUse {
 
     /// Whether a key with this algorithm and purpose supports the operation. If not, the request
     /// fails with 422 `unsupported_for_key`, regardless of the key's state.
-    pub const fn fits(self, algorithm: Algorithm, purpose: Purpose) -> bool {
+    pub const fn is_supported_by(self, algorithm: Algorithm, purpose: Purpose) -> bool {
         let encrypts = matches!(purpose, Purpose::EncryptDecrypt | Purpose::SignAndEncrypt);
         let is_rsa = matches!(algorithm.family(), Family::Rsa);
         match self {

@@ -61,7 +61,7 @@ pub const SINK_TEXT_MAX: usize = 1_024;
 /// The smallest rotation size that can be configured for a file sink, in bytes.
 pub const ROTATE_BYTES_MIN: u64 = 1_024;
 /// The maximum number of rotated files that a file sink can keep.
-pub const KEEP_MAX: u32 = 1_000;
+pub const ROTATED_FILES_MAX: u32 = 1_000;
 
 /// The maximum size of a policy's text, in bytes.
 pub const POLICY_TEXT_MAX: usize = 3_500;

@@ -185,7 +185,7 @@ impl Namespace {
     }
 
     /// Parses a stored namespace name, which may be `_system`.
-    pub fn named(text: &str) -> Option<Self> {
+    pub fn from_stored(text: &str) -> Option<Self> {
         if text == Self::SYSTEM { Some(Self::system()) } else { Self::new(text).ok() }
     }
 }
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_keys_are_as_the_contract_says() {
+    fn key_names_are_validated() {
         let (longest, longer) = ("a".repeat(128), "a".repeat(129));
         for (text, expected) in [
             ("a", Ok(())),

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_network_is_refused() {
+    fn invalid_networks_are_rejected() {
         for text in ["", "10.0.0.0/33", "10.0.0.0/", "10.0.0.0/+8", "host", "::ffff:10.0.0.0/104"] {
             assert!(text.parse::<Network>().is_err(), "{text}");
         }

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Write};
 
-use crate::{Algorithm, KeyUse, Operation, Purpose, Rule, State};
+use crate::{Algorithm, KeyUse, Operation, Purpose, State, StateRule};
 
 fn table(rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let mut text = String::new();
@@ -36,9 +36,9 @@ fn compare(page: &str, head: &[&str], rows: impl Iterator<Item = Vec<String>>) {
 #[test]
 fn the_manual_has_the_lifecycle_and_the_catalogue() {
     let cell = |state: &State, operation| match state.rule(operation) {
-        Rule::Allowed => "yes".to_owned(),
-        Rule::IfAccepted => "if accepted".to_owned(),
-        Rule::Refused => String::new(),
+        StateRule::Allowed => "yes".to_owned(),
+        StateRule::IfAccepted => "if accepted".to_owned(),
+        StateRule::Denied => String::new(),
     };
     let head: Vec<_> =
         ["state"].into_iter().chain(Operation::ALL.iter().map(|it| it.as_str())).collect();
@@ -72,7 +72,7 @@ fn the_manual_has_the_lifecycle_and_the_catalogue() {
         let fits = |purpose: &&Purpose| {
             Algorithm::ALL
                 .iter()
-                .any(|it| it.purposes().contains(purpose) && what.fits(*it, **purpose))
+                .any(|it| it.purposes().contains(purpose) && what.is_supported_by(*it, **purpose))
         };
         vec![what.to_string(), what.operation().to_string(), code(Purpose::ALL.iter().filter(fits))]
     };

@@ -3,15 +3,15 @@
 
 /// Whether `text` is a single line without control or invisible characters.
 pub fn is_plain_line(text: &str) -> bool {
-    !text.contains(steers)
+    !text.contains(is_control_or_format)
 }
 
 /// Like [`is_plain_line`], but also allows line feeds and tabs.
 pub fn is_plain(text: &str) -> bool {
-    !text.contains(|character| !matches!(character, '\n' | '\t') && steers(character))
+    !text.contains(|character| !matches!(character, '\n' | '\t') && is_control_or_format(character))
 }
 
-fn steers(character: char) -> bool {
+fn is_control_or_format(character: char) -> bool {
     character.is_control() || is_format(character)
 }
 
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_that_steers_is_not_plain() {
+    fn control_and_invisible_characters_are_detected() {
         for (text, line, lines) in [
             ("", true, true),
             ("Zahlungen für 鍵 🔑", true, true),

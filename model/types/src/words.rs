@@ -102,10 +102,11 @@ pub fn words_schema(
     words: &[(&str, &str)],
 ) -> utoipa::openapi::RefOr<utoipa::openapi::schema::Schema> {
     let line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let said = words.iter().filter(|(_, said)| !said.is_empty());
-    let said: Vec<_> = said.map(|(word, said)| format!("- `{word}`: {}", line(said))).collect();
+    let documented = words.iter().filter(|(_, documented)| !documented.is_empty());
+    let documented: Vec<_> =
+        documented.map(|(word, documented)| format!("- `{word}`: {}", line(documented))).collect();
     // Markdown requires a blank line between a paragraph and a list.
-    let texts = [line(comment), said.join("\n")].into_iter().filter(|text| !text.is_empty());
+    let texts = [line(comment), documented.join("\n")].into_iter().filter(|text| !text.is_empty());
     let description = texts.collect::<Vec<_>>().join("\n\n");
     utoipa::openapi::schema::ObjectBuilder::new()
         .schema_type(utoipa::openapi::schema::Type::String)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use merkle_log::{Leaf, Outcome, ROLES, Who};
+use merkle_log::{AuditActor, Leaf, Outcome, ROLES};
 use serde::{Deserialize, Serialize};
 
 use crate::{Bytes64, Time};
@@ -82,19 +82,19 @@ impl AuditEntry {
     pub const UNKNOWN: &str = "unknown";
 
     /// Builds the entry for the audit leaf at `index`. `leaf` must be the decoded form of `bytes`.
-    pub fn of(index: u64, bytes: &[u8], leaf: Leaf, is_renounced: bool) -> Self {
-        let (stamp, rests_on) = (leaf.stamp, anchors(&leaf));
-        let given = |text: String| Some(text).filter(|text| !text.is_empty());
+    pub fn of(index: u64, bytes: &[u8], leaf: Leaf, is_response_lost: bool) -> Self {
+        let (stamp, rests_on) = (leaf.stamp, read_set(&leaf));
+        let non_empty = |text: String| Some(text).filter(|text| !text.is_empty());
         let key = |key: merkle_log::KeyUse| AuditKey {
-            name: given(key.name),
+            name: non_empty(key.name),
             id: key.id.map(hex::encode).unwrap_or_default(),
             version: key.version,
             items: key.items.into(),
             failed: key.failed.into(),
         };
         let roles = ROLES.iter().enumerate().filter(|(bit, _)| leaf.roles & (1 << bit) != 0);
-        let lost = given(leaf.lost.iter().map(u64::to_string).collect::<Vec<_>>().join(","));
-        let is_unknown = is_renounced && stamp.outcome == Outcome::Released;
+        let lost = non_empty(leaf.lost.iter().map(u64::to_string).collect::<Vec<_>>().join(","));
+        let is_unknown = is_response_lost && stamp.outcome == Outcome::Released;
         Self {
             leaf: index,
             bytes: Bytes64(bytes.to_vec()),
@@ -105,7 +105,7 @@ impl AuditEntry {
             term: stamp.term,
             outcome: stamp.outcome.as_str().into(),
             effective: if is_unknown { Self::UNKNOWN } else { stamp.outcome.as_str() }.into(),
-            reason: given(leaf.reason),
+            reason: non_empty(leaf.reason),
             action: leaf.action,
             principal: leaf.who.to_string(),
             roles: roles.map(|(_, role)| (*role).to_owned()).collect(),
@@ -128,7 +128,7 @@ impl AuditEntry {
     }
 }
 
-fn anchors(leaf: &Leaf) -> Vec<AuditAnchor> {
+fn read_set(leaf: &Leaf) -> Vec<AuditAnchor> {
     let anchor = |what: &str, id, revision| AuditAnchor { what: what.into(), id, revision };
     let mut all = Vec::new();
     for key in &leaf.keys {
@@ -137,7 +137,7 @@ fn anchors(leaf: &Leaf) -> Vec<AuditAnchor> {
         all.push(anchor("version", format!("{id}/{}", key.version), key.version_revision));
     }
     all.retain(|anchor| anchor.revision > 0);
-    if let Who::Token(id) = leaf.who {
+    if let AuditActor::Token(id) = leaf.who {
         all.push(anchor("token", hex::encode(id), 0));
     }
     all.extend(leaf.rests_on.iter().map(|it| anchor(&it.what, it.id.clone(), it.revision)));

@@ -74,8 +74,8 @@ impl SecretBase64 {
     }
 
     /// The only way to read the bytes. Search for `expose` to find every reader.
-    pub fn expose<T>(&self, see: impl FnOnce(&[u8]) -> T) -> T {
-        see(&self.0)
+    pub fn expose<T>(&self, read: impl FnOnce(&[u8]) -> T) -> T {
+        read(&self.0)
     }
 
     /// Returns the inner buffer, which is still zeroized on drop.
@@ -123,20 +123,20 @@ impl Serialize for SecretBase64 {
 
 impl<'de> Deserialize<'de> for Bytes64 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_str(Text(Self::parse))
+        deserializer.deserialize_str(Base64Visitor(Self::parse))
     }
 }
 
 impl<'de> Deserialize<'de> for SecretBase64 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_str(Text(Self::parse))
+        deserializer.deserialize_str(Base64Visitor(Self::parse))
     }
 }
 
 /// Decodes a base64 string without copying it. Errors never include the input, which may be secret.
-struct Text<T>(fn(&str) -> Result<T, NotBase64>);
+struct Base64Visitor<T>(fn(&str) -> Result<T, NotBase64>);
 
-impl<T> Visitor<'_> for Text<T> {
+impl<T> Visitor<'_> for Base64Visitor<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn secrets_say_nothing_and_round_trip() {
+    fn secrets_are_redacted_and_round_trip() {
         let secret: SecretBase64 = serde_json::from_str("\"aGVsbG8=\"").unwrap();
         assert_eq!(format!("{secret:?}"), "SecretBase64(..)");
         secret.expose(|bytes| assert_eq!(bytes, b"hello"));
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_base64_is_refused_without_an_echo() {
+    fn invalid_base64_is_rejected_and_not_echoed() {
         for wrong in ["aGVsbG8", "aGVsbG8_", "aGVs bG8=", "aGVsbG9=", "%%%%"] {
             let error = serde_json::from_str::<SecretBase64>(&format!("\"{wrong}\"")).unwrap_err();
             assert!(!error.to_string().contains(wrong), "{error}");

@@ -17,20 +17,20 @@ use tokio::time::{Instant, sleep};
 
 use super::socket_path::SocketPath;
 use super::{
-    Claim, Claimed, Found, Founding, Join, Leave, NextRecovery, NodeView, RecoveredToken,
-    SignedRecovery, Unsigned, socket,
+    BootstrapRequest, BootstrapResponse, BootstrapStatement, ClaimRequest, ClaimResponse,
+    DrainResponse, Join, NextRecovery, NodeView, RecoveredToken, SignedRecovery, socket,
 };
-use crate::logging::say;
+use crate::logging::print_stderr;
 
 /// How long to wait for a server to open its socket. On first start it generates RSA keys, which
 /// takes seconds on a busy machine.
-const START: Duration = Duration::from_secs(15);
-const READY: Duration = Duration::from_secs(10);
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(15);
+const READY_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// An error from a request on the admin socket.
 #[derive(Debug, Error)]
-pub(crate) enum AskError {
+pub(crate) enum AdminClientError {
     #[error("no server answers on {}: {source}", socket.display())]
     NoServer { socket: PathBuf, source: io::Error },
     #[error("{}: {source}: run this as the user of the server, or as root", socket.display())]
@@ -38,14 +38,14 @@ pub(crate) enum AskError {
     #[error("{}: {source}", socket.display())]
     Broken { socket: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("the server runs an older version, which does not know this command")]
-    Older,
+    UnsupportedCommand,
     #[error("{0}")]
-    Refused(String),
+    Rejected(String),
 }
 
 /// Lets commands, whose errors are plain messages, use `?` on admin requests.
-impl From<AskError> for String {
-    fn from(error: AskError) -> Self {
+impl From<AdminClientError> for String {
+    fn from(error: AdminClientError) -> Self {
         error.to_string()
     }
 }
@@ -57,48 +57,48 @@ pub(crate) struct AdminClient {
 
 impl AdminClient {
     /// Creates a client for the server that uses this data directory.
-    pub(crate) fn of(data_dir: &Path) -> Self {
+    pub(crate) fn new(data_dir: &Path) -> Self {
         Self { socket: socket(data_dir) }
     }
 
     /// Fails if the current user is denied access to the socket. A missing socket is not an error.
-    pub(crate) fn check(&self) -> Result<(), AskError> {
+    pub(crate) fn check(&self) -> Result<(), AdminClientError> {
         match SocketPath::new(&self.socket)
             .and_then(|path| std::os::unix::net::UnixStream::connect(path.as_ref()))
         {
             Err(source) if source.kind() == io::ErrorKind::PermissionDenied => {
-                Err(AskError::Denied { socket: self.socket.clone(), source })
+                Err(AdminClientError::Denied { socket: self.socket.clone(), source })
             }
             _ => Ok(()),
         }
     }
 
     /// Returns the id of the process listening on the socket, or `None` if no server is running.
-    pub(crate) async fn process(&self) -> Result<Option<Pid>, AskError> {
+    pub(crate) async fn process(&self) -> Result<Option<Pid>, AdminClientError> {
         self.check()?;
         let Ok(stream) = self.connect().await else { return Ok(None) };
         let peer = stream.peer_cred().map_err(self.broken())?;
         Ok(peer.pid().and_then(Pid::from_raw))
     }
 
-    pub(crate) async fn node(&self) -> Result<NodeView, AskError> {
+    pub(crate) async fn node(&self) -> Result<NodeView, AdminClientError> {
         self.call(Method::GET, "/v1/node", &()).await
     }
 
     /// Like [`AdminClient::node`], but waits for a server that is still starting and generating its
     /// HSM keys.
-    pub(crate) async fn node_that_starts(&self) -> Result<NodeView, AskError> {
-        let give_up = Instant::now() + START;
-        let mut is_told = false;
+    pub(crate) async fn wait_for_node(&self) -> Result<NodeView, AdminClientError> {
+        let give_up = Instant::now() + STARTUP_TIMEOUT;
+        let mut has_warned = false;
         loop {
             match self.node().await {
-                Err(AskError::NoServer { .. }) if Instant::now() < give_up => {
-                    if !std::mem::replace(&mut is_told, true) {
-                        say("no server answers yet: waiting for it to start");
+                Err(AdminClientError::NoServer { .. }) if Instant::now() < give_up => {
+                    if !std::mem::replace(&mut has_warned, true) {
+                        print_stderr("no server answers yet: waiting for it to start");
                     }
-                    sleep(LOOK_AGAIN).await;
+                    sleep(POLL_INTERVAL).await;
                 }
-                told => return told,
+                result => return result,
             }
         }
     }
@@ -107,59 +107,68 @@ impl AdminClient {
     /// its certificate shortly after it starts serving. Times out silently, because the node is a
     /// member either way.
     pub(crate) async fn await_ready(&self) {
-        let give_up = Instant::now() + READY;
+        let give_up = Instant::now() + READY_TIMEOUT;
         let is_ready = |node: NodeView| node.phase == "serving" && node.ready != Some(false);
         while Instant::now() < give_up && !self.node().await.is_ok_and(is_ready) {
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    pub(crate) async fn prepare(&self) -> Result<Unsigned, AskError> {
+    pub(crate) async fn prepare(&self) -> Result<BootstrapStatement, AdminClientError> {
         self.call(Method::POST, "/v1/init/prepare", &()).await
     }
 
-    pub(crate) async fn found(&self, found: &Found) -> Result<Founding, AskError> {
+    pub(crate) async fn bootstrap(
+        &self,
+        found: &BootstrapRequest,
+    ) -> Result<BootstrapResponse, AdminClientError> {
         self.call(Method::POST, "/v1/init", found).await
     }
 
     /// Starts a join and returns immediately. Poll [`AdminClient::node`] for progress.
-    pub(crate) async fn join(&self, join: &Join) -> Result<(), AskError> {
+    pub(crate) async fn join(&self, join: &Join) -> Result<(), AdminClientError> {
         self.call(Method::POST, "/v1/join", join).await
     }
 
-    pub(crate) async fn claim(&self, claim: &Claim) -> Result<Claimed, AskError> {
+    pub(crate) async fn claim(
+        &self,
+        claim: &ClaimRequest,
+    ) -> Result<ClaimResponse, AdminClientError> {
         self.call(Method::POST, "/v1/claim", claim).await
     }
 
     /// Announces that the node is about to stop, and returns whether that is safe yet.
-    pub(crate) async fn leave(&self) -> Result<Leave, AskError> {
+    pub(crate) async fn leave(&self) -> Result<DrainResponse, AdminClientError> {
         self.call(Method::POST, "/v1/leave", &()).await
     }
 
     /// Makes the server retry the HSM login, and returns once the PIN is accepted.
-    pub(crate) async fn retry_pin(&self) -> Result<(), AskError> {
+    pub(crate) async fn retry_pin(&self) -> Result<(), AdminClientError> {
         self.call(Method::POST, "/v1/retry-pin", &()).await
     }
 
     /// Lets a fenced node vote again. Returns the member whose report of lost data was overridden,
     /// or `None` if the node was not fenced.
-    pub(crate) async fn end_doubt(&self) -> Result<Option<u64>, AskError> {
+    pub(crate) async fn unfence(&self) -> Result<Option<u64>, AdminClientError> {
         self.call(Method::POST, "/v1/end-doubt", &()).await
     }
 
-    pub(crate) async fn next_recovery(&self) -> Result<NextRecovery, AskError> {
+    pub(crate) async fn next_recovery(&self) -> Result<NextRecovery, AdminClientError> {
         self.call(Method::GET, "/v1/recover-access", &()).await
     }
 
     pub(crate) async fn recover_access(
         &self,
         signed: &SignedRecovery,
-    ) -> Result<RecoveredToken, AskError> {
+    ) -> Result<RecoveredToken, AdminClientError> {
         self.call(Method::POST, "/v1/recover-access", signed).await
     }
 
     /// Sets the log level if one is given, and returns the current level.
-    pub(crate) async fn log_level(&self, level: Option<String>) -> Result<String, AskError> {
+    pub(crate) async fn log_level(
+        &self,
+        level: Option<String>,
+    ) -> Result<String, AdminClientError> {
         self.call(Method::POST, "/v1/log-level", &level).await
     }
 
@@ -168,11 +177,11 @@ impl AdminClient {
         method: Method,
         path: &str,
         body: &impl Serialize,
-    ) -> Result<T, AskError> {
+    ) -> Result<T, AdminClientError> {
         let stream = self
             .connect()
             .await
-            .map_err(|source| AskError::NoServer { socket: self.socket.clone(), source })?;
+            .map_err(|source| AdminClientError::NoServer { socket: self.socket.clone(), source })?;
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
             .await
             .map_err(self.broken())?;
@@ -192,9 +201,9 @@ impl AdminClient {
         if status.is_success() {
             serde_json::from_slice(&bytes).map_err(self.broken())
         } else if status == StatusCode::NOT_FOUND {
-            Err(AskError::Older)
+            Err(AdminClientError::UnsupportedCommand)
         } else {
-            Err(AskError::Refused(String::from_utf8_lossy(&bytes).into_owned()))
+            Err(AdminClientError::Rejected(String::from_utf8_lossy(&bytes).into_owned()))
         }
     }
 
@@ -203,8 +212,10 @@ impl AdminClient {
         UnixStream::connect(&address).await
     }
 
-    fn broken<E: std::error::Error + Send + Sync + 'static>(&self) -> impl Fn(E) -> AskError {
+    fn broken<E: std::error::Error + Send + Sync + 'static>(
+        &self,
+    ) -> impl Fn(E) -> AdminClientError {
         let socket = self.socket.clone();
-        move |source| AskError::Broken { socket: socket.clone(), source: Box::new(source) }
+        move |source| AdminClientError::Broken { socket: socket.clone(), source: Box::new(source) }
     }
 }

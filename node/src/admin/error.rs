@@ -4,21 +4,21 @@ use std::error::Error;
 use std::fmt;
 
 #[derive(Debug)]
-pub(crate) struct Refused(String);
+pub(crate) struct AdminError(String);
 
-impl Refused {
+impl AdminError {
     pub(crate) fn new(why: impl Into<String>) -> Self {
         Self(why.into())
     }
 }
 
-impl<E: Error> From<E> for Refused {
+impl<E: Error> From<E> for AdminError {
     fn from(error: E) -> Self {
         Self(error.to_string())
     }
 }
 
-impl fmt::Display for Refused {
+impl fmt::Display for AdminError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }

@@ -13,20 +13,20 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tracing::error;
 
-use super::error::Refused;
+use super::error::AdminError;
 use super::socket_path::SocketPath;
 use super::{
-    Claim, Claimed, Found, Founding, Join, Leave, NextRecovery, NodeView, RecoveredToken,
-    SignedRecovery, Unsigned,
+    BootstrapRequest, BootstrapResponse, BootstrapStatement, ClaimRequest, ClaimResponse,
+    DrainResponse, Join, NextRecovery, NodeView, RecoveredToken, SignedRecovery,
 };
 use crate::logging;
 
 /// The error for an `init` or `join` request to a node that is already a member.
-pub(crate) const BELONGS: &str = "this node belongs to a cluster already";
+pub(crate) const ALREADY_MEMBER: &str = "this node belongs to a cluster already";
 
 /// The node's lifecycle state, published for the admin socket and health probes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Stage {
+pub(crate) struct LifecycleState {
     pub(crate) phase: &'static str,
     pub(crate) node_id: Option<u64>,
     pub(crate) note: Option<String>,
@@ -39,57 +39,57 @@ pub(crate) struct Stage {
 }
 
 /// A request from the admin socket to the node, with the channel for its reply.
-pub(crate) enum Ask {
-    Prepare(oneshot::Sender<Result<Unsigned, Refused>>),
-    Found(Found, oneshot::Sender<Result<Founding, Refused>>),
-    Join(Join, oneshot::Sender<Result<(), Refused>>),
+pub(crate) enum AdminRequest {
+    Prepare(oneshot::Sender<Result<BootstrapStatement, AdminError>>),
+    Bootstrap(BootstrapRequest, oneshot::Sender<Result<BootstrapResponse, AdminError>>),
+    Join(Join, oneshot::Sender<Result<(), AdminError>>),
     /// A step in taking ownership of an automatically bootstrapped cluster.
-    Claim(Claim, oneshot::Sender<Result<Claimed, Refused>>),
+    Claim(ClaimRequest, oneshot::Sender<Result<ClaimResponse, AdminError>>),
     /// Asks whether the node can safely stop. `drain` repeats this until it can.
-    Leave(oneshot::Sender<Result<Leave, Refused>>),
+    Leave(oneshot::Sender<Result<DrainResponse, AdminError>>),
     /// Retries the HSM login with a PIN that was rejected before.
-    RetryPin(oneshot::Sender<Result<(), Refused>>),
+    RetryPin(oneshot::Sender<Result<(), AdminError>>),
     /// Overrides the member that reports that this node lost Raft votes or entries. The reply is
     /// that member's id.
-    EndDoubt(oneshot::Sender<Result<Option<u64>, Refused>>),
-    NextRecovery(oneshot::Sender<Result<NextRecovery, Refused>>),
+    Unfence(oneshot::Sender<Result<Option<u64>, AdminError>>),
+    NextRecovery(oneshot::Sender<Result<NextRecovery, AdminError>>),
     /// Creates a token with every role, authorized by operator signatures.
-    RecoverAccess(SignedRecovery, oneshot::Sender<Result<RecoveredToken, Refused>>),
+    RecoverAccess(SignedRecovery, oneshot::Sender<Result<RecoveredToken, AdminError>>),
 }
 
-impl Ask {
+impl AdminRequest {
     /// Returns whether this is a `join --replace` request.
     pub(crate) fn replaces(&self) -> bool {
         matches!(self, Self::Join(join, _) if join.replace)
     }
 
     /// Replies with an error. It is dropped if the requester has disconnected.
-    pub(crate) fn refuse(self, why: impl Into<String>) {
-        let why = Refused::new(why);
+    pub(crate) fn reject(self, why: impl Into<String>) {
+        let why = AdminError::new(why);
         match self {
-            Self::Prepare(answer) => drop(answer.send(Err(why))),
-            Self::Found(_, answer) => drop(answer.send(Err(why))),
-            Self::Join(_, answer) | Self::RetryPin(answer) => drop(answer.send(Err(why))),
-            Self::Claim(_, answer) => drop(answer.send(Err(why))),
-            Self::EndDoubt(answer) => drop(answer.send(Err(why))),
-            Self::NextRecovery(answer) => drop(answer.send(Err(why))),
-            Self::RecoverAccess(_, answer) => drop(answer.send(Err(why))),
-            Self::Leave(answer) => drop(answer.send(Err(why))),
+            Self::Prepare(reply) => drop(reply.send(Err(why))),
+            Self::Bootstrap(_, reply) => drop(reply.send(Err(why))),
+            Self::Join(_, reply) | Self::RetryPin(reply) => drop(reply.send(Err(why))),
+            Self::Claim(_, reply) => drop(reply.send(Err(why))),
+            Self::Unfence(reply) => drop(reply.send(Err(why))),
+            Self::NextRecovery(reply) => drop(reply.send(Err(why))),
+            Self::RecoverAccess(_, reply) => drop(reply.send(Err(why))),
+            Self::Leave(reply) => drop(reply.send(Err(why))),
         }
     }
 }
 
 #[derive(Clone)]
-pub(crate) struct Admin {
+pub(crate) struct AdminState {
     pub(crate) name: String,
     pub(crate) fingerprint: String,
     pub(crate) unattended: bool,
-    pub(crate) stage: watch::Receiver<Stage>,
-    pub(crate) asks: mpsc::Sender<Ask>,
+    pub(crate) stage: watch::Receiver<LifecycleState>,
+    pub(crate) requests: mpsc::Sender<AdminRequest>,
 }
 
 /// Serves until the process ends, or the task is aborted.
-pub(crate) fn spawn(path: PathBuf, admin: Admin) -> JoinHandle<()> {
+pub(crate) fn spawn(path: PathBuf, admin: AdminState) -> JoinHandle<()> {
     tokio::spawn(async move {
         if let Err(error) = serve(&path, admin).await {
             error!(%error, path = %path.display(), "the admin socket is closed");
@@ -97,19 +97,19 @@ pub(crate) fn spawn(path: PathBuf, admin: Admin) -> JoinHandle<()> {
     })
 }
 
-async fn serve(path: &Path, admin: Admin) -> std::io::Result<()> {
+async fn serve(path: &Path, admin: AdminState) -> std::io::Result<()> {
     // This process has locked the data directory, so any existing socket is stale and can be
     // replaced.
     let listener = bind_private(path)?;
     let router = Router::new()
         .route("/v1/node", get(node))
         .route("/v1/init/prepare", post(prepare))
-        .route("/v1/init", post(found))
+        .route("/v1/init", post(bootstrap))
         .route("/v1/join", post(join))
         .route("/v1/claim", post(claim))
         .route("/v1/leave", post(leave))
         .route("/v1/retry-pin", post(retry_pin))
-        .route("/v1/end-doubt", post(end_doubt))
+        .route("/v1/end-doubt", post(unfence))
         .route("/v1/recover-access", get(next_recovery).post(recover_access))
         .route("/v1/log-level", post(log_level))
         .with_state(admin);
@@ -133,50 +133,53 @@ fn bind_private(path: &Path) -> std::io::Result<UnixListener> {
     Ok(listener)
 }
 
-async fn node(State(admin): State<Admin>) -> Json<NodeView> {
-    let Stage { phase, node_id, note, ready, removed, .. } = admin.stage.borrow().clone();
-    let Admin { name, fingerprint, unattended, .. } = admin;
+async fn node(State(admin): State<AdminState>) -> Json<NodeView> {
+    let LifecycleState { phase, node_id, note, ready, removed, .. } = admin.stage.borrow().clone();
+    let AdminState { name, fingerprint, unattended, .. } = admin;
     let (phase, ready) = (phase.into(), Some(ready));
     Json(NodeView { name, phase, node_id, fingerprint, note, unattended, ready, removed })
 }
 
-async fn prepare(State(admin): State<Admin>) -> Response {
-    ask(&admin, Ask::Prepare).await
+async fn prepare(State(admin): State<AdminState>) -> Response {
+    dispatch(&admin, AdminRequest::Prepare).await
 }
 
-async fn found(State(admin): State<Admin>, Json(found): Json<Found>) -> Response {
-    ask(&admin, |answer| Ask::Found(found, answer)).await
+async fn bootstrap(
+    State(admin): State<AdminState>,
+    Json(found): Json<BootstrapRequest>,
+) -> Response {
+    dispatch(&admin, |reply| AdminRequest::Bootstrap(found, reply)).await
 }
 
-async fn join(State(admin): State<Admin>, Json(join): Json<Join>) -> Response {
-    ask(&admin, |answer| Ask::Join(join, answer)).await
+async fn join(State(admin): State<AdminState>, Json(join): Json<Join>) -> Response {
+    dispatch(&admin, |reply| AdminRequest::Join(join, reply)).await
 }
 
-async fn claim(State(admin): State<Admin>, Json(claim): Json<Claim>) -> Response {
-    ask(&admin, |answer| Ask::Claim(claim, answer)).await
+async fn claim(State(admin): State<AdminState>, Json(claim): Json<ClaimRequest>) -> Response {
+    dispatch(&admin, |reply| AdminRequest::Claim(claim, reply)).await
 }
 
-async fn leave(State(admin): State<Admin>) -> Response {
-    ask(&admin, Ask::Leave).await
+async fn leave(State(admin): State<AdminState>) -> Response {
+    dispatch(&admin, AdminRequest::Leave).await
 }
 
-async fn retry_pin(State(admin): State<Admin>) -> Response {
-    ask(&admin, Ask::RetryPin).await
+async fn retry_pin(State(admin): State<AdminState>) -> Response {
+    dispatch(&admin, AdminRequest::RetryPin).await
 }
 
-async fn end_doubt(State(admin): State<Admin>) -> Response {
-    ask(&admin, Ask::EndDoubt).await
+async fn unfence(State(admin): State<AdminState>) -> Response {
+    dispatch(&admin, AdminRequest::Unfence).await
 }
 
-async fn next_recovery(State(admin): State<Admin>) -> Response {
-    ask(&admin, Ask::NextRecovery).await
+async fn next_recovery(State(admin): State<AdminState>) -> Response {
+    dispatch(&admin, AdminRequest::NextRecovery).await
 }
 
 async fn recover_access(
-    State(admin): State<Admin>,
+    State(admin): State<AdminState>,
     Json(signed): Json<SignedRecovery>,
 ) -> Response {
-    ask(&admin, |answer| Ask::RecoverAccess(signed, answer)).await
+    dispatch(&admin, |reply| AdminRequest::RecoverAccess(signed, reply)).await
 }
 
 async fn log_level(Json(level): Json<Option<String>>) -> Response {
@@ -186,17 +189,17 @@ async fn log_level(Json(level): Json<Option<String>>) -> Response {
     }
 }
 
-async fn ask<T: serde::Serialize>(
-    admin: &Admin,
-    ask: impl FnOnce(oneshot::Sender<Result<T, Refused>>) -> Ask,
+async fn dispatch<T: serde::Serialize>(
+    admin: &AdminState,
+    make_request: impl FnOnce(oneshot::Sender<Result<T, AdminError>>) -> AdminRequest,
 ) -> Response {
-    let (answer, answered) = oneshot::channel();
-    let sent = admin.asks.send(ask(answer)).await;
+    let (reply, answered) = oneshot::channel();
+    let sent = admin.requests.send(make_request(reply)).await;
     let outcome = match sent {
         Ok(()) => answered.await.unwrap_or_else(|_| {
-            Err(Refused::new("the server dropped the request without completing it"))
+            Err(AdminError::new("the server dropped the request without completing it"))
         }),
-        Err(_) => Err(Refused::new(BELONGS)),
+        Err(_) => Err(AdminError::new(ALREADY_MEMBER)),
     };
     match outcome {
         Ok(value) => Json(value).into_response(),

@@ -10,19 +10,19 @@ use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use cluster_service::Archive;
+use cluster_service::AuditArchive;
 use crypto::backup::Identities;
 use model::{AuditHead, Records, view};
-use raft_store::Stretch;
-use raft_store::archive::Reader;
+use raft_store::LeafBatch;
+use raft_store::archive::ArchiveReader;
 
 use super::backup;
 use super::shared::text;
-use crate::logging::say;
+use crate::logging::print_stderr;
 
 const UNVERIFIED_FILE: &str = "audit-unverified.jsonl";
 
-pub(super) struct Archives {
+pub(super) struct AuditArchives {
     /// The lowest audit leaf index in any verified archive.
     pub(super) oldest: u64,
     /// The archive files, keyed by the first leaf index of their segment.
@@ -33,7 +33,7 @@ pub(super) struct Archives {
     head: AuditHead,
 }
 
-impl Archives {
+impl AuditArchives {
     /// Verifies all audit archives before the restore writes anything. Returns `None` if there is
     /// nothing to import.
     pub(super) fn verify(
@@ -48,18 +48,20 @@ impl Archives {
         };
         let (size, level) = (head.tree.size(), head.segment_level);
         let Some(given) = folder else {
-            say(format_args!(
+            print_stderr(format_args!(
                 "without --audit, the audit log goes on without its {size} earlier leaves"
             ));
             return Ok(None);
         };
-        let folder = Some(Archive::folder(given, log.cluster))
+        let folder = Some(AuditArchive::folder(given, log.cluster))
             .filter(|it| it.is_dir())
             .unwrap_or(given.to_owned());
         let names =
             fs::read_dir(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
-        let mut found: Vec<_> =
-            names.flatten().filter_map(|it| Archive::parse(it.file_name().to_str()?)).collect();
+        let mut found: Vec<_> = names
+            .flatten()
+            .filter_map(|it| AuditArchive::parse(it.file_name().to_str()?))
+            .collect();
         let is_right_folder = folder != given || !found.is_empty();
         found.retain(|it| (log.minimum >> level << level..size).contains(&it.first));
         // Sort so that a segment's complete archive overrides a partial one in the map.
@@ -67,7 +69,7 @@ impl Archives {
         let files = found.iter().map(|it| (it.first, folder.join(it.name()))).collect();
         let mut all = Self { oldest: size, files, outdated: Vec::new(), identities, head };
         for (number, (first, file)) in (1..).zip(&all.files) {
-            say(format_args!("verifying archive {number} of {}", found.len()));
+            print_stderr(format_args!("verifying archive {number} of {}", found.len()));
             let mut stretches = all.open(*first, records)?.peekable();
             if stretches.peek().is_none() {
                 all.outdated.push(*first);
@@ -90,7 +92,7 @@ impl Archives {
         } else {
             String::new()
         };
-        say(format_args!(
+        print_stderr(format_args!(
             "the restored audit log begins at leaf {}{pruned}",
             all.oldest.max(log.minimum)
         ));
@@ -116,15 +118,15 @@ impl Archives {
             let damaged = |why| format!("{archive}: {why}. Move it away to restore without it");
             let stretches =
                 self.open(*first, records)?.unverified().map_err(text).map_err(damaged)?;
-            for (index, encoded) in stretches.iter().flat_map(Stretch::leaves) {
+            for (index, encoded) in stretches.iter().flat_map(LeafBatch::leaves) {
                 let leaf = merkle_log::Leaf::parse(encoded).map_err(text).map_err(damaged)?;
                 let entry = wire::AuditEntry::of(index, encoded, leaf, false);
                 let line = serde_json::to_string(&entry).map_err(text)? + "\n";
                 file.write_all(line.as_bytes()).map_err(unwritten)?;
             }
-            let end = stretches.last().map_or(*first, Stretch::end);
+            let end = stretches.last().map_or(*first, LeafBatch::end);
             let last = (first + (1 << self.head.segment_level)).min(self.head.tree.size()) - 1;
-            say(format_args!(
+            print_stderr(format_args!(
                 "warning: {archive} is older than the backup: leaves {end} to {last} are missing. Without \
                  them its records cannot be verified, so they are saved in {} instead of the audit log",
                 path.display()
@@ -135,7 +137,7 @@ impl Archives {
 
     /// Reads the archived audit records. Any that have become unreadable since verification are
     /// skipped, leaving a gap that is reported.
-    pub(super) fn stretches(&self, records: &impl Records) -> impl Iterator<Item = Stretch> {
+    pub(super) fn stretches(&self, records: &impl Records) -> impl Iterator<Item = LeafBatch> {
         self.files
             .keys()
             .rev()
@@ -147,9 +149,9 @@ impl Archives {
         &self,
         first: u64,
         records: &R,
-    ) -> Result<Reader<impl Read + use<R>>, String> {
+    ) -> Result<ArchiveReader<impl Read + use<R>>, String> {
         let file = &self.files[&first];
-        Reader::new(backup::open(file, &self.identities)?, first, &self.head, records)
+        ArchiveReader::new(backup::open(file, &self.identities)?, first, &self.head, records)
             .map_err(|why| format!("{}: {why}", file.display()))
     }
 }

@@ -9,35 +9,35 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use cli::backup::{Backup, Command, Verify};
-use cli::{Failure, Global, facts};
-use crypto::backup::{Decrypting, Identities, IdentityError};
+use cli::{CliError, GlobalOptions, facts};
+use crypto::backup::{DecryptingReader, Identities, IdentityError};
 use model::{Cluster, view};
 use raft_store::View;
-use raft_store::backup::{Summary, test_restore};
+use raft_store::backup::{BackupSummary, test_restore};
 use serde::Serialize;
 
-use super::key_counts::Census;
+use super::key_counts::KeyCounts;
 
 /// A summary of a verified backup's contents.
 #[derive(Serialize)]
-struct Verified {
+struct BackupReport {
     cluster_id: String,
     lineage_id: String,
     format: u16,
     index: u64,
     term: u64,
     #[serde(flatten)]
-    census: Census,
+    census: KeyCounts,
     records: u64,
     bytes: u64,
     state_digest: String,
 }
 
-pub(crate) fn verify(backup: Backup, global: &Global) -> ExitCode {
+pub(crate) fn verify(backup: Backup, global: &GlobalOptions) -> ExitCode {
     let Some(Command::Verify(verify)) = backup.command else {
-        return Failure::local("there is nothing to verify").report();
+        return CliError::local("there is nothing to verify").report();
     };
-    let shown = verified(&verify).and_then(|verified| {
+    let shown = verify_backup(&verify).and_then(|verified| {
         global.show(&verified, |verified| {
             facts([
                 ("cluster", verified.cluster_id.clone()),
@@ -58,11 +58,11 @@ pub(crate) fn verify(backup: Backup, global: &Global) -> ExitCode {
     }
 }
 
-fn verified(Verify { file, identity, scratch }: &Verify) -> Result<Verified, Failure> {
+fn verify_backup(Verify { file, identity, scratch }: &Verify) -> Result<BackupReport, CliError> {
     let wrong = |path: &Path, error: &dyn std::fmt::Display| {
-        Failure::local(format_args!("{}: {error}", path.display()))
+        CliError::local(format_args!("{}: {error}", path.display()))
     };
-    let source = identities(identity).and_then(|it| open(file, &it)).map_err(Failure::local)?;
+    let source = identities(identity).and_then(|it| open(file, &it)).map_err(CliError::local)?;
 
     let mut aside = tempfile::Builder::new();
     let aside = aside.prefix("strongroom-verify-");
@@ -72,10 +72,10 @@ fn verified(Verify { file, identity, scratch }: &Verify) -> Result<Verified, Fai
     };
     let aside = aside.map_err(|error| wrong(Path::new("the scratch directory"), &error))?;
     let (summary, seen) =
-        test_restore(source, aside.path(), look).map_err(|error| wrong(file, &error))?;
+        test_restore(source, aside.path(), summarize).map_err(|error| wrong(file, &error))?;
     let (cluster, census) = seen.map_err(|error| wrong(file, &error))?;
-    let cluster = must_fit(cluster, &summary).map_err(|error| wrong(file, &error))?;
-    Ok(Verified {
+    let cluster = check_cluster(cluster, &summary).map_err(|error| wrong(file, &error))?;
+    Ok(BackupReport {
         cluster_id: summary.cluster.to_string(),
         lineage_id: summary.lineage.to_string(),
         format: cluster.format,
@@ -93,7 +93,7 @@ pub(crate) fn open(file: &Path, identities: &Identities) -> Result<impl Read + u
     let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let source = File::open(file).map_err(|error| wrong(&error))?;
     let bytes = source.metadata().map_err(|error| wrong(&error))?.len();
-    Decrypting::start(identities, cli::progress(bytes).wrap_read(source))
+    DecryptingReader::start(identities, cli::progress(bytes).wrap_read(source))
         .map_err(|error| wrong(&error))
 }
 
@@ -111,16 +111,20 @@ pub(crate) fn identities(identity: &Path) -> Result<Identities, String> {
 
 /// Checks that a backup's records belong to the cluster in its header, and use a state format that
 /// this version can read.
-pub(crate) fn must_fit(cluster: Option<Cluster>, summary: &Summary) -> Result<Cluster, String> {
+pub(crate) fn check_cluster(
+    cluster: Option<Cluster>,
+    summary: &BackupSummary,
+) -> Result<Cluster, String> {
     let cluster = cluster.ok_or("it holds no cluster")?;
     if (cluster.id, cluster.lineage) != (summary.cluster, summary.lineage) {
         return Err("its records belong to another cluster than its header".into());
     }
-    model::readable(cluster.format, model::FORMAT).map_err(|newer| newer.to_string())?;
+    model::check_format_supported(cluster.format, model::FORMAT)
+        .map_err(|newer| newer.to_string())?;
     Ok(cluster)
 }
 
 /// Reads the cluster record and counts the user-created keys.
-fn look(records: &View<'_>) -> Result<(Option<Cluster>, Census), model::Broken> {
-    Ok((view::cluster(records)?, Census::of(records)?))
+fn summarize(records: &View<'_>) -> Result<(Option<Cluster>, KeyCounts), model::StateReadError> {
+    Ok((view::cluster(records)?, KeyCounts::of(records)?))
 }

@@ -11,7 +11,7 @@ mod softhsm;
 
 use std::process::ExitCode;
 
-use crate::logging::say;
+use crate::logging::print_stderr;
 
 #[derive(clap::Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -19,15 +19,15 @@ pub(crate) struct Dev {
     #[command(subcommand)]
     command: Option<Command>,
     #[command(flatten)]
-    cluster: cluster::Cluster,
+    cluster: cluster::DevOptions,
 }
 
 #[derive(clap::Subcommand, Debug)]
 enum Command {
     /// Kill a node immediately, simulating a crash
-    Kill(members::Member),
+    Kill(members::NodeOptions),
     /// Restart a node, stopping it first if it is running
-    Restart(members::Member),
+    Restart(members::NodeOptions),
 }
 
 pub(crate) async fn run(dev: Dev) -> ExitCode {
@@ -39,7 +39,7 @@ pub(crate) async fn run(dev: Dev) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
-            say(format_args!("strongroom dev: {why}"));
+            print_stderr(format_args!("strongroom dev: {why}"));
             ExitCode::from(1)
         }
     }

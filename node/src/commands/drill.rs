@@ -8,30 +8,30 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use cli::kit::{Command, Drill, combine};
-use cli::{Failure, Global, facts};
-use crypto::kit::KitPrivate;
+use cli::{CliError, GlobalOptions, facts};
+use crypto::kit::KitPrivateKey;
 use model::view;
 use model_types::KitId;
 use serde::Serialize;
 
-use super::restore::{Restored, read_backup};
+use super::restore::{LoadedBackup, read_backup};
 use super::shared::text;
-use super::succession::needed;
+use super::succession::needed_epochs;
 
 #[derive(Serialize)]
-struct Drilled {
+struct BackupDrillReport {
     kit: String,
     cluster_id: String,
     index: u64,
     epochs: Vec<u32>,
 }
 
-pub(crate) fn run(command: Command, global: &Global) -> ExitCode {
+pub(crate) fn run(command: Command, global: &GlobalOptions) -> ExitCode {
     let Command::Drill(Drill { shares, backup: Some(backup), identity: Some(identity) }) = command
     else {
-        return Failure::local("there is no backup to drill with").report();
+        return CliError::local("there is no backup to drill with").report();
     };
-    let drilled = combine(&shares).and_then(|kit| drilled(&kit, &backup, &identity));
+    let drilled = combine(&shares).and_then(|kit| drill_backup(&kit, &backup, &identity));
     let shown = drilled.and_then(|drilled| {
         global.show(&drilled, |drilled| {
             facts([
@@ -47,14 +47,18 @@ pub(crate) fn run(command: Command, global: &Global) -> ExitCode {
     }
 }
 
-fn drilled(kit: &KitPrivate, file: &Path, identity: &Path) -> Result<Drilled, Failure> {
-    let wrong = |error: String| Failure::local(format_args!("{}: {error}", file.display()));
-    let Restored { records, summary, .. } = super::backup::identities(identity)
+fn drill_backup(
+    kit: &KitPrivateKey,
+    file: &Path,
+    identity: &Path,
+) -> Result<BackupDrillReport, CliError> {
+    let wrong = |error: String| CliError::local(format_args!("{}: {error}", file.display()));
+    let LoadedBackup { records, summary, .. } = super::backup::identities(identity)
         .and_then(|it| read_backup(file, &it))
-        .map_err(Failure::local)?;
+        .map_err(CliError::local)?;
     let id = KitId(kit.id());
     let mut epochs = Vec::new();
-    for epoch in needed(&records).map_err(wrong)? {
+    for epoch in needed_epochs(&records).map_err(wrong)? {
         let number = epoch.epoch;
         let mut escrow = view::escrow(&records, number).map_err(text).map_err(wrong)?;
         let share = escrow
@@ -65,5 +69,5 @@ fn drilled(kit: &KitPrivate, file: &Path, identity: &Path) -> Result<Drilled, Fa
         epochs.push(number.0);
     }
     let cluster_id = summary.cluster.to_string();
-    Ok(Drilled { kit: id.to_string(), cluster_id, index: summary.index, epochs })
+    Ok(BackupDrillReport { kit: id.to_string(), cluster_id, index: summary.index, epochs })
 }

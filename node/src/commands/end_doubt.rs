@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use super::shared::{CONFIG, admin_at, done, text};
+use super::shared::{CONFIG, admin_at, exit_code, text};
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct EndDoubt {
@@ -15,14 +15,14 @@ pub(crate) struct EndDoubt {
 
 pub(crate) async fn run(EndDoubt { config }: EndDoubt) -> ExitCode {
     let ended = async {
-        let said = match admin_at(&config)?.end_doubt().await? {
+        let message = match admin_at(&config)?.unfence().await? {
             Some(node) => format!(
                 "this node votes again; until its next start it ignores reports from node {node} \
                  that it lost votes or entries"
             ),
             None => "this node is not in doubt: nothing was changed".to_owned(),
         };
-        cli::print(&said).map_err(text)
+        cli::print(&message).map_err(text)
     };
-    done(ended.await)
+    exit_code(ended.await)
 }

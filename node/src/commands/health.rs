@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use super::shared::{CONFIG, admin_at, done, text};
+use super::shared::{CONFIG, admin_at, exit_code, text};
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Health {
@@ -24,5 +24,5 @@ pub(crate) async fn run(Health { config }: Health) -> ExitCode {
             (phase, Some(why)) => Err(format!("the node is {phase}: {why}")),
         }
     };
-    done(phase.await)
+    exit_code(phase.await)
 }

@@ -15,23 +15,23 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::membership;
-use super::shared::{CONFIG, ended, hand_out, text};
-use super::sysexits::{Failed, Sysexits};
-use crate::admin::{AdminClient, Claim, Claimed, Founding, Takeover, ToSign};
+use super::shared::{CONFIG, exit_code_with, print_secret, text};
+use super::sysexits::{CommandError, Sysexits};
+use crate::admin::{AdminClient, BootstrapResponse, ClaimRequest, ClaimResponse, Takeover, ToSign};
 use crate::config::Config;
-use crate::logging::say;
+use crate::logging::print_stderr;
 use crate::secret_file;
 
 /// How long to wait for the expected members to start, find each other and bootstrap the cluster.
-const FOUNDING: Duration = Duration::from_mins(10);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_mins(10);
 /// How long to wait for the local server to start.
-const START: Duration = Duration::from_secs(30);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait for the other expected members once this node is serving. A DNS cache can hide
 /// a new pod for 30 s, first from the bootstrapping node and then from the others.
-const GATHERING: LongWait = LongWait::from_secs(90);
+const MEMBERS_TIMEOUT: LongWait = LongWait::from_secs(90);
 /// How long to retry installing the operator keys while other nodes are joining.
-const TAKEOVER: Duration = Duration::from_mins(1);
-const POLL: Duration = Duration::from_millis(200);
+const TAKEOVER_TIMEOUT: Duration = Duration::from_mins(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Init {
@@ -78,9 +78,9 @@ pub(crate) struct Init {
 
 /// The JSON output of `init`.
 #[derive(Serialize)]
-struct Answer {
+struct InitOutput {
     #[serde(flatten)]
-    founding: Founding,
+    founding: BootstrapResponse,
     #[serde(skip_serializing_if = "Option::is_none")]
     operator_key: Option<String>,
 }
@@ -90,20 +90,21 @@ pub(crate) async fn run(init: Init) -> ExitCode {
     // Read the configuration first, so that an invalid one gets the exit code for a permanent
     // error.
     let outcome = match Config::read(&init.config) {
-        Ok(config) => found(init, &config).await.map_err(Failed::from),
+        Ok(config) => bootstrap(init, &config).await.map_err(CommandError::from),
         Err(wrong) => Err(wrong.into()),
     };
-    ended(sysexits, outcome)
+    exit_code_with(sysexits, outcome)
 }
 
-async fn found(init: Init, config: &Config) -> Result<(), String> {
-    let admin = AdminClient::of(&config.data_dir);
+async fn bootstrap(init: Init, config: &Config) -> Result<(), String> {
+    let admin = AdminClient::new(&config.data_dir);
     init.check()?;
     admin.check()?;
-    let gathering = if init.renew_grant { Duration::ZERO } else { GATHERING.duration() };
-    let founded_itself = founded_itself(&admin, config.bootstrap.is_some(), gathering).await?;
+    let gathering = if init.renew_grant { Duration::ZERO } else { MEMBERS_TIMEOUT.duration() };
+    let auto_bootstrap =
+        wait_for_auto_bootstrap(&admin, config.bootstrap.is_some(), gathering).await?;
     let is_missing = |path: &&PathBuf| cli::pem(path).is_none() && !path.exists();
-    if let Some(Claimed::Stewardship { made: false, .. }) = founded_itself
+    if let Some(ClaimResponse::Stewardship { made: false, .. }) = auto_bootstrap
         && let Some(missing) = init.operator_keys.iter().find(is_missing)
     {
         return Err(format!(
@@ -113,9 +114,9 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
         ));
     }
     let (keys, printed) = init.keys()?;
-    let founding = if founded_itself.is_some() {
+    let founding = if auto_bootstrap.is_some() {
         if init.minting.is_some() {
-            say(format_args!(
+            print_stderr(format_args!(
                 "--minting changes nothing: this cluster was bootstrapped with `minting` from \
                  [bootstrap]. Use `strongroom cluster settings` to show or change it"
             ));
@@ -126,29 +127,32 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
             take_over(&admin, &keys, &init).await?;
         }
         if init.renew_grant {
-            say(format_args!("the expected members can join without approval again"));
+            print_stderr(format_args!("the expected members can join without approval again"));
             return Ok(());
         }
-        let Claimed::Founding(founding) = admin.claim(&Claim::FirstToken).await? else {
+        let ClaimResponse::Founding(founding) = admin.claim(&ClaimRequest::FirstToken).await?
+        else {
             return Err("unexpected response from the server".into());
         };
         founding
     } else {
         let founding = membership::initialise(&admin, &keys, init.threshold, init.minting).await?;
-        say(format_args!("created the cluster {} with one node", founding.cluster_id));
+        print_stderr(format_args!("created the cluster {} with one node", founding.cluster_id));
         founding
     };
-    say(format_args!("the bootstrap token has every role: create other tokens, then revoke it"));
+    print_stderr(format_args!(
+        "the bootstrap token has every role: create other tokens, then revoke it"
+    ));
     let is_printed = printed.is_some();
     let address = format!("https://{}", config.api.advertise);
     let operator_key = printed.map(|pem| pem.to_string());
-    let answer = Answer { founding, operator_key };
+    let answer = InitOutput { founding, operator_key };
     if init.shell {
-        hand_out(&lines(&answer))?;
+        print_secret(&shell_exports(&answer))?;
     } else {
-        hand_out(&(serde_json::to_string_pretty(&answer).map_err(text)? + "\n"))?;
+        print_secret(&(serde_json::to_string_pretty(&answer).map_err(text)? + "\n"))?;
     }
-    if founded_itself.is_some() && is_printed {
+    if auto_bootstrap.is_some() && is_printed {
         take_over(&admin, &keys, &init).await.map_err(|why| {
             format!("the printed operator key was not installed; run this command again: {why}")
         })?;
@@ -162,11 +166,11 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
             out,
         };
         let made = membership::recovery_kit(&address, &answer.founding, &keys, &new).await?;
-        say(format_args!(
+        print_stderr(format_args!(
             "made the recovery kit {}: give each share to a different person",
             made.id
         ));
-        made.files.iter().for_each(|file| say(format_args!("  {}", file.display())));
+        made.files.iter().for_each(|file| print_stderr(format_args!("  {}", file.display())));
     }
     Ok(())
 }
@@ -211,7 +215,7 @@ impl Init {
                 let key = OperatorKey::generate().map_err(|error| error.to_string())?;
                 secret_file::write(path, key.to_pem().as_bytes())
                     .map_err(|error| format!("{}: {error}", path.display()))?;
-                say(format_args!(
+                print_stderr(format_args!(
                     "made the operator key {}: keep it away from the nodes",
                     path.display()
                 ));
@@ -224,22 +228,22 @@ impl Init {
 
 /// Waits for an automatic bootstrap to finish. Returns `None` if the node is not configured for
 /// one.
-async fn founded_itself(
+async fn wait_for_auto_bootstrap(
     admin: &AdminClient,
     expects: bool,
     gathering: Duration,
-) -> Result<Option<Claimed>, String> {
-    let (give_up, starts) = (Instant::now() + FOUNDING, Instant::now() + START);
+) -> Result<Option<ClaimResponse>, String> {
+    let (give_up, starts) = (Instant::now() + BOOTSTRAP_TIMEOUT, Instant::now() + STARTUP_TIMEOUT);
     let mut gathered = None;
-    let mut told = None;
+    let mut reported = None;
     loop {
         let node = match admin.node().await {
             // The server may still be starting.
             Err(_) if expects && Instant::now() < starts => {
-                tokio::time::sleep(POLL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
-            Err(_) => admin.node_that_starts().await?,
+            Err(_) => admin.wait_for_node().await?,
             Ok(node) => node,
         };
         if !node.unattended {
@@ -247,13 +251,13 @@ async fn founded_itself(
         }
         let why = match node.phase.as_str() {
             "serving" => {
-                let found = admin.claim(&Claim::Look).await?;
+                let found = admin.claim(&ClaimRequest::Look).await?;
                 let missing = match &found {
-                    Claimed::Stewardship { missing, admits: true, .. } => missing.join(", "),
-                    Claimed::Stewardship { .. }
-                    | Claimed::ToSign(_)
-                    | Claimed::Done
-                    | Claimed::Founding(_) => String::new(),
+                    ClaimResponse::Stewardship { missing, admits: true, .. } => missing.join(", "),
+                    ClaimResponse::Stewardship { .. }
+                    | ClaimResponse::ToSign(_)
+                    | ClaimResponse::Done
+                    | ClaimResponse::Founding(_) => String::new(),
                 };
                 // Wait for all members, because a load balancer may send the user's next command to
                 // any of them.
@@ -262,7 +266,7 @@ async fn founded_itself(
                 }
                 let now = Instant::now();
                 if now >= *gathered.get_or_insert(now + gathering) {
-                    say(format_args!(
+                    print_stderr(format_args!(
                         "warning: not serving yet: {missing}. `strongroom health` on each says why"
                     ));
                     return Ok(Some(found));
@@ -272,13 +276,13 @@ async fn founded_itself(
             phase => node.note.unwrap_or_else(|| format!("{} is {phase}", node.name)),
         };
         if Instant::now() >= give_up {
-            return Err(format!("no cluster was bootstrapped within {FOUNDING:?}: {why}"));
+            return Err(format!("no cluster was bootstrapped within {BOOTSTRAP_TIMEOUT:?}: {why}"));
         }
-        if told.as_ref() != Some(&why) {
-            say(format_args!("waiting: {why}"));
-            told = Some(why);
+        if reported.as_ref() != Some(&why) {
+            print_stderr(format_args!("waiting: {why}"));
+            reported = Some(why);
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -286,20 +290,24 @@ async fn founded_itself(
 async fn take_over(admin: &AdminClient, keys: &[OperatorKey], init: &Init) -> Result<(), String> {
     let operators: Vec<String> = keys.iter().map(|key| STANDARD.encode(key.public().0)).collect();
     let (threshold, renew_grant) = (init.threshold, init.renew_grant);
-    let prepare = Claim::Prepare { operators, threshold, renew_grant };
-    let give_up = Instant::now() + TAKEOVER;
+    let prepare = ClaimRequest::Prepare { operators, threshold, renew_grant };
+    let give_up = Instant::now() + TAKEOVER_TIMEOUT;
     // Retry, because a member that joins in between invalidates the prepared statement.
     while let Err(why) = sign(admin, keys, &prepare).await {
         if !why.contains("prepare") || Instant::now() >= give_up {
             return Err(why);
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
 
-async fn sign(admin: &AdminClient, keys: &[OperatorKey], prepare: &Claim) -> Result<(), String> {
-    let Claimed::ToSign(to_sign) = admin.claim(prepare).await? else {
+async fn sign(
+    admin: &AdminClient,
+    keys: &[OperatorKey],
+    prepare: &ClaimRequest,
+) -> Result<(), String> {
+    let ClaimResponse::ToSign(to_sign) = admin.claim(prepare).await? else {
         return Err("unexpected response from the server".into());
     };
     let ToSign { operators, grant } = &to_sign;
@@ -314,9 +322,9 @@ async fn sign(admin: &AdminClient, keys: &[OperatorKey], prepare: &Claim) -> Res
     let (by_operators, by_grant) = (signed(OPERATORS, operators)?, signed(GRANT, grant)?);
     let changes = operators.is_some();
     let takeover = Takeover { to_sign, operators: by_operators, grant: by_grant };
-    admin.claim(&Claim::TakeOver(takeover)).await?;
+    admin.claim(&ClaimRequest::TakeOver(takeover)).await?;
     if changes {
-        say(format_args!(
+        print_stderr(format_args!(
             "your keys are now the operator keys; the temporary key from the bootstrap is no \
              longer valid"
         ));
@@ -326,10 +334,10 @@ async fn sign(admin: &AdminClient, keys: &[OperatorKey], prepare: &Claim) -> Res
 
 /// Formats the output as shell `export` lines. The CLI accepts PEM text instead of a path in these
 /// variables.
-fn lines(answer: &Answer) -> Zeroizing<String> {
+fn shell_exports(answer: &InitOutput) -> Zeroizing<String> {
     // No escaping is needed, because none of the values can contain a quote.
     let line = |name: &str, value: &str| format!("export {name}='{}'\n", value.trim_end());
-    let Answer { founding, operator_key } = answer;
+    let InitOutput { founding, operator_key } = answer;
     let mut text = Zeroizing::new(String::with_capacity(4096));
     let addresses = founding.addresses.iter().map(|address| format!("https://{address}"));
     text.push_str(&line("STRONGROOM_ADDR", &addresses.collect::<Vec<_>>().join(",")));

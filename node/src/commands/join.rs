@@ -8,13 +8,13 @@ use model_types::LongWait;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
-use super::shared::{CONFIG, admin_at, ended, text};
-use super::sysexits::{Ending, Failed, Sysexits};
-use crate::admin::{self, AdminClient, REPLACEABLE};
-use crate::logging::say;
+use super::shared::{CONFIG, admin_at, exit_code_with, text};
+use super::sysexits::{CommandError, ExitKind, Sysexits};
+use crate::admin::{self, AWAITING_REPLACEMENT, AdminClient};
+use crate::logging::print_stderr;
 
 /// How long to wait for a caught-up learner to be promoted to voter.
-const PROMOTION: LongWait = LongWait::from_secs(30);
+const PROMOTION_TIMEOUT: LongWait = LongWait::from_secs(30);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Join {
@@ -22,7 +22,7 @@ pub(crate) struct Join {
     #[arg(long, value_name = "F", env = CONFIG)]
     config: PathBuf,
     #[command(flatten)]
-    token: JoinToken,
+    token: JoinTokenOptions,
     /// The peer address of a member; repeat it for more members
     #[arg(long = "peer", value_name = "HOST:PORT", required = true)]
     peers: Vec<String>,
@@ -38,7 +38,7 @@ pub(crate) struct Join {
 const JOIN_TOKEN: &str = "STRONGROOM_JOIN_TOKEN";
 
 #[derive(clap::Args, Debug)]
-struct JoinToken {
+struct JoinTokenOptions {
     /// The file with the join token, or `-` to read it from stdin; or set `STRONGROOM_JOIN_TOKEN`
     #[arg(long = "join-token-file", value_name = "FILE")]
     file: Option<PathBuf>,
@@ -48,18 +48,20 @@ struct JoinToken {
     text: Option<String>,
 }
 
-impl JoinToken {
-    fn read(self) -> Result<Zeroizing<String>, Failed> {
+impl JoinTokenOptions {
+    fn read(self) -> Result<Zeroizing<String>, CommandError> {
         let file = match self {
             Self { file: Some(file), .. } if file.as_os_str() != "-" => file,
             Self { text: Some(text), .. } if text != "-" => {
-                say("warning: every user of this machine can see the token: use --join-token-file");
+                print_stderr(
+                    "warning: every user of this machine can see the token: use --join-token-file",
+                );
                 return Ok(Zeroizing::new(text));
             }
             Self { file: None, text: None } => {
-                return std::env::var(JOIN_TOKEN).map(Zeroizing::new).map_err(|_| Failed {
-                    why: format!("a join token is needed: --join-token-file, or {JOIN_TOKEN}"),
-                    ending: Ending::Usage,
+                return std::env::var(JOIN_TOKEN).map(Zeroizing::new).map_err(|_| CommandError {
+                    message: format!("a join token is needed: --join-token-file, or {JOIN_TOKEN}"),
+                    kind: ExitKind::Usage,
                 });
             }
             Self { .. } => PathBuf::from("/dev/stdin"),
@@ -73,29 +75,32 @@ impl JoinToken {
 }
 
 pub(crate) async fn run(join: Join) -> ExitCode {
-    ended(join.sysexits, ask_to_join(join).await)
+    exit_code_with(join.sysexits, request_join(join).await)
 }
 
-async fn ask_to_join(join: Join) -> Result<(), Failed> {
+async fn request_join(join: Join) -> Result<(), CommandError> {
     let Join { config, token, peers, replace, sysexits: _ } = join;
     let admin = admin_at(&config)?;
     let token = token.read()?;
-    let node = admin.node_that_starts().await?;
+    let node = admin.wait_for_node().await?;
     if let (false, true, Some(why)) = (replace, node.removed, &node.note) {
-        return Err(Failed { why: why.clone(), ending: Ending::Removed });
+        return Err(CommandError { message: why.clone(), kind: ExitKind::Removed });
     }
     if let (false, Some(id)) = (replace, node.node_id) {
         cli::print(&id.to_string()).map_err(text)?;
-        say(format_args!("{} is a member already, as node {id}", node.name));
+        print_stderr(format_args!("{} is a member already, as node {id}", node.name));
         return Ok(());
     }
     if node.unattended && !replace {
-        say(format_args!("{} joins by itself: its configuration has [bootstrap]", node.name));
+        print_stderr(format_args!(
+            "{} joins by itself: its configuration has [bootstrap]",
+            node.name
+        ));
         return Ok(follow(&admin, true).await?);
     }
     let join = admin::Join { token: token.trim().into(), addresses: peers, replace };
     if replace {
-        make_room(&admin, &join).await?;
+        restart_for_replacement(&admin, &join).await?;
     }
     admin.join(&join).await?;
     Ok(follow(&admin, false).await?)
@@ -104,39 +109,41 @@ async fn ask_to_join(join: Join) -> Result<(), Failed> {
 /// Reports a join's progress until the node is serving. With `for_ever`, failures are not fatal,
 /// because an automatic join keeps retrying.
 async fn follow(admin: &AdminClient, for_ever: bool) -> Result<(), String> {
-    let (mut told, mut caught_up) = (None, None);
+    let (mut reported, mut caught_up) = (None, None);
     loop {
         let node = admin.node().await?;
         // A learner is promoted shortly after it catches up, or never if there are enough voters.
         let learns = node.phase == "joining" && node.node_id.is_some() && node.ready == Some(true);
         caught_up = learns.then(|| caught_up.unwrap_or_else(Instant::now));
-        if caught_up.is_some_and(|since| since.elapsed() > PROMOTION.duration()) {
+        if caught_up.is_some_and(|since| since.elapsed() > PROMOTION_TIMEOUT.duration()) {
             cli::print(&node.node_id.unwrap_or_default().to_string()).map_err(text)?;
-            say(format_args!("{} has caught up, and does not vote yet", node.name));
+            print_stderr(format_args!("{} has caught up, and does not vote yet", node.name));
             return Ok(());
         }
-        let told_now = (node.phase.clone(), node.note.clone());
-        if told.as_ref() != Some(&told_now) {
+        let current = (node.phase.clone(), node.note.clone());
+        if reported.as_ref() != Some(&current) {
             match (node.phase.as_str(), &node.note) {
                 ("serving", _) => {
                     admin.await_ready().await;
                     cli::print(&node.node_id.unwrap_or_default().to_string()).map_err(text)?;
-                    say(format_args!(
+                    print_stderr(format_args!(
                         "{} serves as node {} and has caught up",
                         node.name,
                         node.node_id.unwrap_or_default()
                     ));
                     return Ok(());
                 }
-                ("uninitialised" | REPLACEABLE, Some(why)) if !for_ever => return Err(why.clone()),
-                ("awaiting_approval", _) => say(format_args!(
+                ("uninitialised" | AWAITING_REPLACEMENT, Some(why)) if !for_ever => {
+                    return Err(why.clone());
+                }
+                ("awaiting_approval", _) => print_stderr(format_args!(
                     "an operator has to approve {} with the fingerprint\n  {}",
                     node.name, node.fingerprint
                 )),
-                (phase, Some(why)) => say(format_args!("{phase}: {why}")),
-                (phase, None) => say(format_args!("{phase}")),
+                (phase, Some(why)) => print_stderr(format_args!("{phase}: {why}")),
+                (phase, None) => print_stderr(format_args!("{phase}")),
             }
-            told = Some(told_now);
+            reported = Some(current);
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
@@ -144,20 +151,24 @@ async fn follow(admin: &AdminClient, for_ever: bool) -> Result<(), String> {
 
 /// Makes a running server give up its old membership: it restarts, detects the new HSM, and waits
 /// for a join request.
-async fn make_room(admin: &AdminClient, join: &admin::Join) -> Result<(), String> {
-    const RESTART: Duration = Duration::from_mins(2);
+async fn restart_for_replacement(admin: &AdminClient, join: &admin::Join) -> Result<(), String> {
+    const RESTART_TIMEOUT: Duration = Duration::from_mins(2);
     let node = admin.node().await?;
-    if matches!(node.phase.as_str(), "uninitialised" | REPLACEABLE) {
+    if matches!(node.phase.as_str(), "uninitialised" | AWAITING_REPLACEMENT) {
         return Ok(());
     }
-    say(format_args!("{} stops being node {}", node.name, node.node_id.unwrap_or_default()));
+    print_stderr(format_args!(
+        "{} stops being node {}",
+        node.name,
+        node.node_id.unwrap_or_default()
+    ));
     admin.join(join).await?;
-    let give_up = Instant::now() + RESTART;
+    let give_up = Instant::now() + RESTART_TIMEOUT;
     loop {
         tokio::time::sleep(Duration::from_millis(200)).await;
         // The socket is unavailable while the server restarts.
         let why = match admin.node().await {
-            Ok(node) if node.phase == REPLACEABLE => return Ok(()),
+            Ok(node) if node.phase == AWAITING_REPLACEMENT => return Ok(()),
             Ok(node) => format!("it is {}", node.phase),
             Err(error) => error.to_string(),
         };

@@ -2,21 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use model::{Broken, Records, view};
+use model::{Records, StateReadError, view};
 use model_types::Namespace;
 use serde::Serialize;
 
 const PAGE: usize = 1000;
 
 #[derive(Default, Serialize)]
-pub(super) struct Census {
+pub(super) struct KeyCounts {
     pub(super) keys: u64,
     /// The number of keys in each namespace that has any.
     pub(super) keys_by_namespace: BTreeMap<String, u64>,
 }
 
-impl Census {
-    pub(super) fn of(records: &impl Records) -> Result<Self, Broken> {
+impl KeyCounts {
+    pub(super) fn of(records: &impl Records) -> Result<Self, StateReadError> {
         let (mut census, mut page) = (Self::default(), view::all_keys(records, None, PAGE)?);
         while !page.is_empty() {
             for key in page.iter().filter(|key| key.namespace != Namespace::SYSTEM) {

@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use super::shared::{CONFIG, admin_at, done, text};
+use super::shared::{CONFIG, admin_at, exit_code, text};
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct LogLevel {
@@ -18,5 +18,5 @@ pub(crate) struct LogLevel {
 
 pub(crate) async fn run(LogLevel { level, config }: LogLevel) -> ExitCode {
     let set = async { cli::print(&admin_at(&config)?.log_level(level).await?).map_err(text) };
-    done(set.await)
+    exit_code(set.await)
 }

@@ -6,21 +6,21 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use cli::kit::{self, Made, NewKit};
+use cli::kit::{self, CreatedKit, NewKit};
 use client::Client;
 use crypto::sign::OperatorKey;
 use model_types::Minting;
 use tokio::time::Instant;
-use trust::Statement;
+use trust::MemberStatement;
 use wire::{Approve, Bytes64, CreateJoinToken, MemberRole, Span};
 
-use crate::admin::{AdminClient, Found, Founding};
-use crate::logging::say;
+use crate::admin::{AdminClient, BootstrapRequest, BootstrapResponse};
+use crate::logging::print_stderr;
 
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time limit for the first node to start serving, and for each call that registers a recovery
 /// kit.
-const KIT: Duration = Duration::from_mins(1);
+const KIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Bootstraps a cluster on the local node. Admitting later members will require `threshold` of
 /// `keys`.
@@ -29,7 +29,7 @@ pub(crate) async fn initialise(
     keys: &[OperatorKey],
     threshold: u16,
     minting: Option<Minting>,
-) -> Result<Founding, String> {
+) -> Result<BootstrapResponse, String> {
     let unsigned = admin.prepare().await?;
     if !unsigned.takes_minting {
         let why = "the server is an older program, or its `format_max` is below 4";
@@ -38,40 +38,40 @@ pub(crate) async fn initialise(
                 return Err(format!("--minting within is not possible: {why}"));
             }
             Some(Minting::Open) => {}
-            None => say(format_args!("minting will be `open`: {why}")),
+            None => print_stderr(format_args!("minting will be `open`: {why}")),
         }
     }
     let statement = STANDARD.decode(&unsigned.statement).map_err(|error| error.to_string())?;
     let sign = |key: &OperatorKey| STANDARD.encode(key.sign(crypto::sign::MEMBER, &statement));
-    let found = Found {
+    let request = BootstrapRequest {
         operators: keys.iter().map(|key| STANDARD.encode(key.public().0)).collect(),
         threshold,
         signatures: keys.iter().map(sign).collect(),
         minting: minting.filter(|_| unsigned.takes_minting),
     };
-    Ok(admin.found(&found).await?)
+    Ok(admin.bootstrap(&request).await?)
 }
 
 /// Creates a recovery kit for a newly bootstrapped cluster, as soon as its first node responds.
 pub(crate) async fn recovery_kit(
     address: &str,
-    founded: &Founding,
+    bootstrapped: &BootstrapResponse,
     operators: &[OperatorKey],
     new: &NewKit,
-) -> Result<Made, String> {
+) -> Result<CreatedKit, String> {
     let client = Client::builder([address])
-        .ca_pem(founded.ca.clone())
-        .token(founded.token.clone())
-        .deadline(KIT)
+        .ca_pem(bootstrapped.ca.clone())
+        .token(bootstrapped.token.clone())
+        .deadline(KIT_TIMEOUT)
         .build()
         .map_err(|error| error.to_string())?;
     // Retry, because the node gets its certificate from the new CA shortly after it starts serving.
-    let deadline = Instant::now() + KIT;
+    let deadline = Instant::now() + KIT_TIMEOUT;
     while let Err(error) = client.cluster().await {
         if Instant::now() >= deadline {
             return Err(format!("the node does not answer callers: {error}"));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     kit::make(&client, operators, new).await.map_err(|error| error.to_string())
 }
@@ -104,7 +104,8 @@ pub(crate) async fn approve(
         let joins = client.joins().await.map_err(|error| error.to_string())?;
         if let Some(join) = joins.into_iter().find(|join| join.name == name) {
             let bytes = join.statement.as_ref();
-            let statement: Statement = trust::decode(bytes).map_err(|error| error.to_string())?;
+            let statement: MemberStatement =
+                trust::decode(bytes).map_err(|error| error.to_string())?;
             if statement.name != name || statement.fingerprint() != join.fingerprint {
                 return Err(format!("the statement about {name} is about another node"));
             }
@@ -113,7 +114,7 @@ pub(crate) async fn approve(
                 Approve { statement: join.statement, signature: Bytes64::from(signature) };
             return client.approve(&join.id, &approval).await.map_err(|error| error.to_string());
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(format!("{name} did not ask to join in {limit:?}"))
 }
@@ -144,7 +145,7 @@ pub(crate) async fn wait_for_voters(
             }
             Err(error) => last = error.to_string(),
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(format!("the cluster is not complete after {limit:?}: {last}"))
 }

@@ -12,24 +12,26 @@ use std::time::Duration;
 
 use cluster_service::{Roster, SlotIdentity};
 use hsm::{NodeKeys, Slot};
-use model::{Cause, KekEpoch, view};
+use model::{KekEpoch, SuccessionCause, view};
 use model_types::NodeId;
-use raft_store::Survivor;
+use raft_store::SurvivingReplica;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use transport::Peers;
-use trust::Statement;
+use trust::MemberStatement;
 
 use super::shared::{CONFIG, run_offline, text};
-use super::succession::{Predecessor, Wanted, decide, needed, seed_replica, take_shares};
-use super::sysexits::{Failed, Sysexits};
+use super::succession::{
+    Predecessor, SuccessorOptions, import_keks, needed_epochs, plan_successor, seed_replica,
+};
+use super::sysexits::{CommandError, Sysexits};
 use crate::config::Config;
-use crate::data_dir::{DataDir, Local};
-use crate::logging::say;
+use crate::data_dir::{DataDir, LocalMembership};
+use crate::logging::print_stderr;
 use crate::slot;
 
 /// How long to wait for each former voter to respond.
-const ANSWER: Duration = Duration::from_secs(3);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Recover {
@@ -55,11 +57,11 @@ pub(crate) struct Recover {
 
 pub(crate) fn run(recover: Recover) -> ExitCode {
     let file = recover.config.clone();
-    run_offline(&file, recover.sysexits, |config| succeed(config, recover))
+    run_offline(&file, recover.sysexits, |config| recover_cluster(config, recover))
 }
 
-async fn succeed(config: Config, recover: Recover) -> Result<(), Failed> {
-    let dir = DataDir::hold(&config.data_dir)?;
+async fn recover_cluster(config: Config, recover: Recover) -> Result<(), CommandError> {
+    let dir = DataDir::lock(&config.data_dir)?;
     let local = dir.read(&config.name)?.ok_or_else(|| {
         let dir = config.data_dir.display();
         format!(
@@ -73,21 +75,21 @@ async fn succeed(config: Config, recover: Recover) -> Result<(), Failed> {
         ..raft_store::Config::new(dir.replica(&local), node, cluster, lineage)
     };
     let take = async |slot: &Slot, keys: &NodeKeys| {
-        let opened = tokio::task::spawn_blocking(move || Survivor::open(&replica)).await;
+        let opened = tokio::task::spawn_blocking(move || SurvivingReplica::open(&replica)).await;
         let survivor = opened.map_err(text)??;
-        say(format_args!(
+        print_stderr(format_args!(
             "this node's log ends at {} and is known to be committed up to {}. Any changes \
              acknowledged after its end are lost",
             survivor.last_index(),
             survivor.committed_index()
         ));
-        must_be_lost(&survivor, &local, (slot, keys), &recover.gone).await?;
+        check_voters_are_gone(&survivor, &local, (slot, keys), &recover.gone).await?;
         let own = |epoch: &KekEpoch| Ok(epoch.shares.get(&local.node).cloned());
-        let shares = take_shares(slot, &needed(&survivor)?, own).await?;
-        Ok::<_, Failed>((survivor, shares))
+        let shares = import_keks(slot, &needed_epochs(&survivor)?, own).await?;
+        Ok::<_, CommandError>((survivor, shares))
     };
     let (keys, (survivor, shares)) = slot::with(&config, take).await?;
-    let wanted = Wanted {
+    let wanted = SuccessorOptions {
         operator_keys: recover.operator_keys,
         reason: recover.reason,
         drop_tokens: recover.drop_tokens,
@@ -97,25 +99,25 @@ async fn succeed(config: Config, recover: Recover) -> Result<(), Failed> {
     let made = tokio::task::spawn_blocking(move || {
         let before = Predecessor {
             records: &survivor,
-            cause: Cause::Recovered,
+            cause: SuccessionCause::Recovered,
             term: survivor.last_term(),
             index: survivor.last_index(),
             last_term: survivor.term(),
         };
-        let heir = decide(&config, &keys, &before, wanted, shares)?;
+        let successor = plan_successor(&config, &keys, &before, wanted, shares)?;
         dir.keep_node_file(&local).map_err(text)?;
         let made = {
             let (files, all) = survivor.audit().map_err(text)?;
             let mut leaves =
-                files.segments(all).flat_map(|it| files.stretches(it).rev().map_while(Result::ok));
-            seed_replica(&dir, &config, heir, &survivor, Some(&mut leaves))?
+                files.segments(all).flat_map(|it| files.batches(it).rev().map_while(Result::ok));
+            seed_replica(&dir, &config, successor, &survivor, Some(&mut leaves))?
         };
         survivor.close();
         let kept = dir.retire_replica(&local).map_err(text)?;
-        say(format_args!("this node's previous data is kept in {}", kept.display()));
+        print_stderr(format_args!("this node's previous data is kept in {}", kept.display()));
         Ok::<_, String>(made)
     });
-    Ok(made.await.map_err(text)??.tell()?)
+    Ok(made.await.map_err(text)??.print()?)
 }
 
 /// A voter of the old cluster, other than this node.
@@ -126,19 +128,19 @@ struct Voter {
     identity: Vec<u8>,
 }
 
-enum Heard {
+enum ProbeResult {
     /// The voter responded and authenticated with its identity key.
-    Answers,
+    Authenticated,
     /// Something accepts connections at the voter's address, but did not authenticate as that
     /// voter.
-    Unclear,
-    Silent,
+    Unidentified,
+    Unreachable,
 }
 
 /// Fails if any other voter responds, or is missing from the operator's `gone` list.
-async fn must_be_lost(
-    survivor: &Survivor,
-    local: &Local,
+async fn check_voters_are_gone(
+    survivor: &SurvivingReplica,
+    local: &LocalMembership,
     (slot, keys): (&Slot, &NodeKeys),
     gone: &[String],
 ) -> Result<(), String> {
@@ -155,14 +157,14 @@ async fn must_be_lost(
         Peers::new(Arc::new(identity), roster, transport::Options::default()).map_err(text)?;
     let mut answering = BTreeSet::new();
     for voter in &others {
-        match ask(&peers, voter).await {
-            Heard::Answers => drop(answering.insert(voter.node)),
-            Heard::Unclear => say(format_args!(
+        match probe(&peers, voter).await {
+            ProbeResult::Authenticated => drop(answering.insert(voter.node)),
+            ProbeResult::Unidentified => print_stderr(format_args!(
                 "something at {} accepts connections but did not authenticate as {}: check it \
                  before you continue",
                 voter.address, voter.name
             )),
-            Heard::Silent => {}
+            ProbeResult::Unreachable => {}
         }
     }
     let there = |node: &NodeId| *node == local.node || answering.contains(node);
@@ -172,15 +174,15 @@ async fn must_be_lost(
         let names: Vec<_> = others.iter().filter(|v| of(v)).map(|v| v.name.as_str()).collect();
         names.join(",")
     };
-    let here = names(&|voter| answering.contains(&voter.node));
+    let responding = names(&|voter| answering.contains(&voter.node));
     if quorum {
         return Err(format!(
-            "{here} responded: with this node that is a quorum. Start this node instead"
+            "{responding} responded: with this node that is a quorum. Start this node instead"
         ));
     }
-    if !here.is_empty() {
+    if !responding.is_empty() {
         return Err(format!(
-            "{here} responded and must be stopped first. Recover only one surviving node, \
+            "{responding} responded and must be stopped first. Recover only one surviving node, \
              preferably the one with the longest log; then empty the others and join them to it"
         ));
     }
@@ -202,14 +204,14 @@ async fn must_be_lost(
     ))
 }
 
-fn others(survivor: &Survivor, me: NodeId) -> Result<Vec<Voter>, String> {
+fn others(survivor: &SurvivingReplica, me: NodeId) -> Result<Vec<Voter>, String> {
     let voters: BTreeSet<NodeId> = survivor.voters().into_iter().flatten().collect();
     let members = view::members(survivor).map_err(text)?;
     let mut others = Vec::new();
     for node in voters.into_iter().filter(|node| *node != me) {
         let member = members.iter().find(|member| member.node == node);
         let statement =
-            member.and_then(|member| trust::decode::<Statement>(&member.statement).ok());
+            member.and_then(|member| trust::decode::<MemberStatement>(&member.statement).ok());
         others.push(Voter {
             node,
             name: member.map_or_else(|| node.to_string(), |member| member.name.clone()),
@@ -220,13 +222,13 @@ fn others(survivor: &Survivor, me: NodeId) -> Result<Vec<Voter>, String> {
     Ok(others)
 }
 
-async fn ask(peers: &Peers, voter: &Voter) -> Heard {
-    match peers.introduce(&voter.address, Instant::now() + ANSWER).await {
-        Ok(server) if server.server_spki == voter.identity => Heard::Answers,
-        Ok(_) => Heard::Unclear,
-        Err(_) => match timeout(ANSWER, TcpStream::connect(&voter.address)).await {
-            Ok(Ok(_)) => Heard::Unclear,
-            Ok(Err(_)) | Err(_) => Heard::Silent,
+async fn probe(peers: &Peers, voter: &Voter) -> ProbeResult {
+    match peers.connect_for_join(&voter.address, Instant::now() + PROBE_TIMEOUT).await {
+        Ok(server) if server.server_spki == voter.identity => ProbeResult::Authenticated,
+        Ok(_) => ProbeResult::Unidentified,
+        Err(_) => match timeout(PROBE_TIMEOUT, TcpStream::connect(&voter.address)).await {
+            Ok(Ok(_)) => ProbeResult::Unidentified,
+            Ok(Err(_)) | Err(_) => ProbeResult::Unreachable,
         },
     }
 }

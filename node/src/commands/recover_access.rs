@@ -8,15 +8,15 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use cli::consent::{VALID, collect, collected};
+use cli::consent::{SIGNATURE_VALIDITY, collect, read_statement};
 use crypto::sign::OperatorKey;
 use model_types::Time;
-use trust::{Loosening, SettingsStatement};
+use trust::{SafeguardOverride, SettingsStatement};
 use wire::Span;
 
-use super::shared::{CONFIG, admin_at, done, hand_out, text};
+use super::shared::{CONFIG, admin_at, exit_code, print_secret, text};
 use crate::admin::{AdminClient, NextRecovery, RecoveredToken, SignedRecovery};
-use crate::logging::say;
+use crate::logging::print_stderr;
 
 const TTL_MAX: Span = Span(model_types::Span::from_hours(24).0);
 const SIGNATURE_BYTES: usize = 64;
@@ -66,7 +66,7 @@ pub(crate) async fn run(wanted: RecoverAccess) -> ExitCode {
             }
         }
     };
-    done(outcome.await)
+    exit_code(outcome.await)
 }
 
 async fn recover(
@@ -82,9 +82,9 @@ async fn recover(
         return Err(format!("{key} is not an operator of this cluster: nothing is signed"));
     }
     if let Some(file) = file
-        && let Ok(found) = collected(file)
+        && let Ok(found) = read_statement(file)
         && found.cluster == cluster
-        && matches!(found.allows[..], [Loosening::RecoverAccess { number: signed }] if signed < number)
+        && matches!(found.allows[..], [SafeguardOverride::RecoverAccess { number: signed }] if signed < number)
     {
         return Err(format!(
             "{}: it may have been used already: access was recovered after it was created, and \
@@ -95,8 +95,8 @@ async fn recover(
     let wanted = SettingsStatement {
         lineage,
         cluster,
-        allows: vec![Loosening::RecoverAccess { number }],
-        expires_at: Time(wire::Time::now().0).plus(VALID),
+        allows: vec![SafeguardOverride::RecoverAccess { number }],
+        expires_at: Time(wire::Time::now().0).plus(SIGNATURE_VALIDITY),
     };
     let (statement, signatures) = collect(&wanted, keys, file).map_err(text)?;
     let (count, threshold) = (signatures.0.len() / SIGNATURE_BYTES, operators.threshold);
@@ -115,21 +115,21 @@ async fn recover(
     }
     let signed = SignedRecovery { statement, signatures, ttl };
     let RecoveredToken { id, token } = admin.recover_access(&signed).await?;
-    say(format_args!(
+    print_stderr(format_args!(
         "the token {id} has every role for {ttl}: repair access with it, then revoke it"
     ));
-    hand_out(&(token + "\n"))
+    print_secret(&(token + "\n"))
 }
 
 /// Signs the file offline. There is no cluster to check the statement against, so its content is
 /// printed for the operator.
 fn sign(file: &Path, keys: &[OperatorKey]) -> Result<(), String> {
-    let statement = collected(file).map_err(text)?;
-    let [Loosening::RecoverAccess { .. }] = statement.allows[..] else {
+    let statement = read_statement(file).map_err(text)?;
+    let [SafeguardOverride::RecoverAccess { .. }] = statement.allows[..] else {
         return Err(format!("{}: it is about another change: nothing is signed", file.display()));
     };
     collect(&statement, keys, Some(file)).map_err(text)?;
-    say(format_args!(
+    print_stderr(format_args!(
         "signed in {}: it allows one token with every role in the cluster {}, made before {}. With enough \
          signatures, run `strongroom recover-access --config F --change FILE` on a member",
         file.display(),

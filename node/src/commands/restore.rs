@@ -9,27 +9,28 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use crypto::backup::Identities;
-use crypto::kit::KitPrivate;
+use crypto::kit::KitPrivateKey;
 use crypto::sign::OperatorPublic;
-use crypto::signed::{Signed, TOMBSTONES};
+use crypto::signed::{SignedStatement, TOMBSTONES};
 use hsm::{NodeKeys, Slot};
 use model::{
-    Cause, Cluster, Compromise, Forbidden, KekEpoch, LIFE_FORMAT, Phase, Records, Tombstone,
-    Tombstones, view,
+    Cluster, Compromise, KekEpoch, LIFECYCLE_FORMAT, Phase, Records, SuccessionCause, Tombstone,
+    TombstoneState, Tombstones, view,
 };
 use model_types::{KeyId, KitId, Lineage, Time, Version};
-use raft_store::backup::{Reader, Summary};
-use trust::Statement;
-use wire::TombstoneState;
+use raft_store::backup::{BackupReader, BackupSummary};
+use trust::MemberStatement;
 
-use super::archives::Archives;
+use super::archives::AuditArchives;
 use super::backup;
 use super::shared::{CONFIG, run_offline, text};
-use super::succession::{Predecessor, Wanted, decide, needed, seed_replica, take_shares};
-use super::sysexits::{Failed, Sysexits};
+use super::succession::{
+    Predecessor, SuccessorOptions, import_keks, needed_epochs, plan_successor, seed_replica,
+};
+use super::sysexits::{CommandError, Sysexits};
 use crate::config::Config;
 use crate::data_dir::DataDir;
-use crate::logging::say;
+use crate::logging::print_stderr;
 use crate::slot;
 
 #[derive(clap::Args, Debug)]
@@ -66,37 +67,37 @@ pub(crate) struct Restore {
 
 pub(crate) fn run(restore: Restore) -> ExitCode {
     let file = restore.config.clone();
-    run_offline(&file, restore.sysexits, |config| succeed(config, restore))
+    run_offline(&file, restore.sysexits, |config| restore_cluster(config, restore))
 }
 
 /// A backup that was fully read into memory and verified.
-pub(crate) struct Restored {
+pub(crate) struct LoadedBackup {
     pub(crate) records: BTreeMap<Vec<u8>, Vec<u8>>,
-    pub(crate) summary: Summary,
+    pub(crate) summary: BackupSummary,
     cluster: Cluster,
 }
 
-async fn succeed(config: Config, restore: Restore) -> Result<(), Failed> {
+async fn restore_cluster(config: Config, restore: Restore) -> Result<(), CommandError> {
     let Restore { from, identity, kit_shares, tombstones, audit, operator_keys, reason, .. } =
         restore;
     let read = tokio::task::spawn_blocking(move || {
         let identities = backup::identities(&identity)?;
         let backup = read_backup(&from, &identities)?;
-        let archives = Archives::verify(audit.as_deref(), identities, &backup.records)?;
+        let archives = AuditArchives::verify(audit.as_deref(), identities, &backup.records)?;
         Ok::<_, String>((backup, archives))
     });
     let (backup, archives) = read.await.map_err(text)??;
-    say(format_args!(
+    print_stderr(format_args!(
         "the backup is intact: cluster {} at index {}, {} records",
         backup.summary.cluster, backup.summary.index, backup.summary.records
     ));
     let tombstones = tombstones.map(|file| read_tombstones(&file, &backup.cluster)).transpose()?;
     match &tombstones {
-        None => say(format_args!(
+        None => print_stderr(format_args!(
             "without --tombstones, keys that were compromised, destroyed or revoked after the \
              backup return to their state in the backup"
         )),
-        Some(list) if list.index < backup.summary.index => say(format_args!(
+        Some(list) if list.index < backup.summary.index => print_stderr(format_args!(
             "the list of tombstones (index {}) is older than the backup: it can only add \
              restrictions, not lift them",
             list.index
@@ -105,53 +106,55 @@ async fn succeed(config: Config, restore: Restore) -> Result<(), Failed> {
     }
     let kit = combine(&kit_shares)?;
 
-    let dir = DataDir::hold(&config.data_dir)?;
+    let dir = DataDir::lock(&config.data_dir)?;
     if dir.read(&config.name)?.is_some() || dir.has_replica() {
         let dir = config.data_dir.display();
         return Err(format!("{dir} belongs to a node already: restore on an empty one").into());
     }
-    let needed = needed(&backup.records)?;
+    let needed = needed_epochs(&backup.records)?;
     let take = async |slot: &Slot, keys: &NodeKeys| {
         let share = |epoch: &KekEpoch| find_share(&backup.records, keys, kit.as_ref(), epoch);
-        take_shares(slot, &needed, share).await.map_err(Failed::from)
+        import_keks(slot, &needed, share).await.map_err(CommandError::from)
     };
     let (keys, shares) = slot::with(&config, take).await?;
     drop(kit);
-    say(format_args!("the HSM can unwrap every key in the backup; building the state"));
+    print_stderr(format_args!("the HSM can unwrap every key in the backup; building the state"));
     let audit_from = archives.as_ref().map_or(u64::MAX, |it| it.oldest);
-    let wanted = Wanted { operator_keys, reason, drop_tokens: true, tombstones, audit_from };
+    let wanted =
+        SuccessorOptions { operator_keys, reason, drop_tokens: true, tombstones, audit_from };
     let made = tokio::task::spawn_blocking(move || {
-        let Summary { index, term, .. } = backup.summary;
+        let BackupSummary { index, term, .. } = backup.summary;
         let records = &backup.records;
-        let before = Predecessor { records, cause: Cause::Restored, term, index, last_term: term };
-        let heir = decide(&config, &keys, &before, wanted, shares)?;
+        let before =
+            Predecessor { records, cause: SuccessionCause::Restored, term, index, last_term: term };
+        let successor = plan_successor(&config, &keys, &before, wanted, shares)?;
         if let Some(archives) = &archives {
             archives.save_unverified(&config.data_dir, records)?;
         }
         let mut leaves = archives.as_ref().map(|it| it.stretches(records));
-        seed_replica(&dir, &config, heir, records, leaves.as_mut().map(|it| it as _))
+        seed_replica(&dir, &config, successor, records, leaves.as_mut().map(|it| it as _))
     });
-    Ok(made.await.map_err(text)??.tell()?)
+    Ok(made.await.map_err(text)??.print()?)
 }
 
-pub(crate) fn read_backup(file: &Path, identities: &Identities) -> Result<Restored, String> {
+pub(crate) fn read_backup(file: &Path, identities: &Identities) -> Result<LoadedBackup, String> {
     let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let source = backup::open(file, identities)?;
-    let mut reader = Reader::new(source).map_err(|error| wrong(&error))?;
+    let mut reader = BackupReader::new(source).map_err(|error| wrong(&error))?;
     let mut records = BTreeMap::new();
     while let Some(chunk) = reader.next_chunk().map_err(|error| wrong(&error))? {
         records.extend(chunk);
     }
     let summary = reader.summary().ok_or_else(|| wrong(&"the backup is truncated"))?;
     let cluster = view::cluster(&records).map_err(|error| wrong(&error))?;
-    let cluster = backup::must_fit(cluster, &summary).map_err(|error| wrong(&error))?;
-    Ok(Restored { records, summary, cluster })
+    let cluster = backup::check_cluster(cluster, &summary).map_err(|error| wrong(&error))?;
+    Ok(LoadedBackup { records, summary, cluster })
 }
 
 fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String> {
     let wrong = |error: String| format!("{}: {error}", file.display());
     let read = files::read_text(file).map_err(text)?;
-    let signed = Signed::parse(&read).map_err(|error| wrong(error.to_string()))?;
+    let signed = SignedStatement::parse(&read).map_err(|error| wrong(error.to_string()))?;
     let operators: Vec<_> = cluster.operators.keys.iter().copied().map(OperatorPublic).collect();
     let threshold = usize::from(cluster.operators.threshold);
     let statement = signed.verify(TOMBSTONES, &operators, threshold);
@@ -165,12 +168,13 @@ fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String>
     let malformed = || wrong("it contains a malformed tombstone".into());
     let stones = list.tombstones.iter().map(|stone| {
         let forbidden = match (stone.state, stone.destroy_at) {
-            (TombstoneState::Disabled, _) => Forbidden::Disabled,
-            (TombstoneState::Destroyed, _) => Forbidden::Destroyed,
-            (TombstoneState::DestructionScheduled, Some(at)) => {
-                Forbidden::DestructionScheduled { at: Time(at.0) }
+            (wire::TombstoneState::Disabled, _) => TombstoneState::Disabled,
+            (wire::TombstoneState::Destroyed, _) => TombstoneState::Destroyed,
+            (wire::TombstoneState::DestructionScheduled, Some(at)) => {
+                TombstoneState::DestructionScheduled { at: Time(at.0) }
             }
-            (TombstoneState::DestructionScheduled, None) | (TombstoneState::Unknown, _) => {
+            (wire::TombstoneState::DestructionScheduled, None)
+            | (wire::TombstoneState::Unknown, _) => {
                 return None;
             }
         };
@@ -203,11 +207,11 @@ fn check_tombstone_version(list: &wire::Tombstones, cluster: &Cluster) -> Result
     }
     let cause = match version {
         1 => "a version 1 list of tombstones",
-        _ if cluster.format < LIFE_FORMAT => "a backup from before format 4",
+        _ if cluster.format < LIFECYCLE_FORMAT => "a backup from before format 4",
         _ => return Ok(()),
     };
-    if list.tombstones.iter().any(|stone| stone.state != TombstoneState::Destroyed) {
-        say(format_args!(
+    if list.tombstones.iter().any(|stone| stone.state != wire::TombstoneState::Destroyed) {
+        print_stderr(format_args!(
             "warning: with {cause}, keys that were compromised or deactivated after the backup are \
              only disabled: mark them again before you enable any key"
         ));
@@ -215,7 +219,7 @@ fn check_tombstone_version(list: &wire::Tombstones, cluster: &Cluster) -> Result
     Ok(())
 }
 
-fn combine(shares: &[PathBuf]) -> Result<Option<KitPrivate>, String> {
+fn combine(shares: &[PathBuf]) -> Result<Option<KitPrivateKey>, String> {
     if shares.is_empty() {
         return Ok(None);
     }
@@ -227,11 +231,11 @@ fn combine(shares: &[PathBuf]) -> Result<Option<KitPrivate>, String> {
 fn find_share(
     records: &impl Records,
     keys: &NodeKeys,
-    kit: Option<&KitPrivate>,
+    kit: Option<&KitPrivateKey>,
     epoch: &KekEpoch,
 ) -> Result<Option<Vec<u8>>, String> {
     for member in view::members(records).map_err(text)? {
-        let statement: Option<Statement> = trust::decode(&member.statement).ok();
+        let statement: Option<MemberStatement> = trust::decode(&member.statement).ok();
         let own = statement.is_some_and(|said| said.enrolment == keys.enrolment_spki);
         if let Some(share) = epoch.shares.get(&member.node).filter(|_| own) {
             return Ok(Some(share.clone()));

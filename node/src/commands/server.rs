@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 
 use super::shared::{CONFIG, block_on};
-use super::sysexits::{Ending, Sysexits};
+use super::sysexits::{ExitKind, Sysexits};
 use crate::config::Config;
-use crate::logging::{self, say};
+use crate::logging::{self, print_stderr};
 use crate::{environment, metrics, server, unhandled};
 
 #[derive(clap::Args, Debug)]
@@ -22,22 +22,22 @@ pub(crate) struct Server {
 
 pub(crate) fn run(Server { config: file, sysexits }: &Server) -> ExitCode {
     let refused = |why: String, ending| {
-        say(why);
+        print_stderr(why);
         sysexits.code(ending)
     };
     let config = match Config::read(file) {
         Ok(config) => config,
-        Err(wrong) => return refused(wrong.to_string(), Ending::Configuration),
+        Err(wrong) => return refused(wrong.to_string(), ExitKind::Configuration),
     };
     if let Err(error) = environment::apply(&config.hsm.environment) {
         let why = format!("strongroom server: [hsm.environment] cannot be applied: {error}");
-        return refused(why, Ending::Configuration);
+        return refused(why, ExitKind::Configuration);
     }
     if let Err(error) = logging::start(&config.log) {
-        return refused(format!("strongroom server: {error}"), Ending::Configuration);
+        return refused(format!("strongroom server: {error}"), ExitKind::Configuration);
     }
     config.warn();
-    metrics::begin();
+    metrics::init();
     let panicked = unhandled::watch();
     // A non-dumpable process writes no core file, and other processes of its user cannot read its keys. `exec`
     // resets the flag, so it is set again here. Tests without root opt out, to read a node's `/proc` entries.
@@ -48,6 +48,6 @@ pub(crate) fn run(Server { config: file, sysexits }: &Server) -> ExitCode {
         tracing::warn!(%error, "core dumps cannot be turned off");
     }
     let code = block_on(server::run(config, *sysexits, panicked));
-    logging::end();
+    logging::shutdown();
     code
 }

@@ -6,72 +6,72 @@ use std::time::Duration;
 
 use rustix::process::geteuid;
 
-use super::sysexits::{Ending, Failed, Sysexits};
+use super::sysexits::{CommandError, ExitKind, Sysexits};
 use crate::admin::AdminClient;
-use crate::config::{Config, Log, Wrong};
+use crate::config::{Config, ConfigError, LogConfig};
 use crate::environment;
-use crate::logging::{self, say};
+use crate::logging::{self, print_stderr};
 
 /// How long to wait at exit for threads that are blocked on a disk or device.
-const LAST_THREADS: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The environment variable that replaces `--config`, for container hooks, which have no shell to
 /// build arguments.
 pub(super) const CONFIG: &str = "STRONGROOM_CONFIG";
 
 /// Runs a command that uses a node's files and HSM directly, while its server is stopped.
-pub(super) fn run_offline<F: Future<Output = Result<(), Failed>>>(
+pub(super) fn run_offline<F: Future<Output = Result<(), CommandError>>>(
     file: &Path,
     sysexits: Sysexits,
     command: impl FnOnce(Config) -> F,
 ) -> ExitCode {
     let config = offline(file).and_then(|config| {
-        logging::start(&Log { file: None, ..config.log.clone() }).map_err(text)?;
+        logging::start(&LogConfig { file: None, ..config.log.clone() }).map_err(text)?;
         Ok(config)
     });
     let config = match config {
         Ok(config) => config,
-        Err(failed) => return ended(sysexits, Err(failed)),
+        Err(failed) => return exit_code_with(sysexits, Err(failed)),
     };
     config.warn();
     let dir = config.data_dir.display().to_string();
     let code = block_on(async {
         let outcome = command(config).await;
         if outcome.is_ok() && geteuid().is_root() {
-            say(format_args!(
+            print_stderr(format_args!(
                 "{dir} belongs to root now: if the server runs as another user, give it to that user (chown -R)"
             ));
         }
-        ended(sysexits, outcome)
+        exit_code_with(sysexits, outcome)
     });
-    logging::end();
+    logging::shutdown();
     code
 }
 
-pub(super) fn offline(file: &Path) -> Result<Config, Failed> {
+pub(super) fn offline(file: &Path) -> Result<Config, CommandError> {
     let config = Config::read(file)?;
-    environment::apply(&config.hsm.environment).map_err(|error| Failed {
-        why: format!("[hsm.environment] cannot be applied: {error}"),
-        ending: Ending::Configuration,
+    environment::apply(&config.hsm.environment).map_err(|error| CommandError {
+        message: format!("[hsm.environment] cannot be applied: {error}"),
+        kind: ExitKind::Configuration,
     })?;
     Ok(config)
 }
 
 /// Returns an admin socket client for the server with this configuration file.
-pub(super) fn admin_at(config: &Path) -> Result<AdminClient, Wrong> {
-    Ok(AdminClient::of(&Config::read(config)?.data_dir))
+pub(super) fn admin_at(config: &Path) -> Result<AdminClient, ConfigError> {
+    Ok(AdminClient::new(&Config::read(config)?.data_dir))
 }
 
-pub(super) fn done(outcome: Result<(), String>) -> ExitCode {
-    ended(Sysexits::default(), outcome.map_err(Failed::from))
+pub(super) fn exit_code(outcome: Result<(), String>) -> ExitCode {
+    exit_code_with(Sysexits::default(), outcome.map_err(CommandError::from))
 }
 
 /// Prints a command's error, if any, and returns its exit code, honoring `--sysexits`.
-pub(super) fn ended(sysexits: Sysexits, outcome: Result<(), Failed>) -> ExitCode {
+pub(super) fn exit_code_with(sysexits: Sysexits, outcome: Result<(), CommandError>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(Failed { why, ending }) => {
-            say(format_args!("strongroom: {why}"));
+        Err(CommandError { message: why, kind: ending }) => {
+            print_stderr(format_args!("strongroom: {why}"));
             sysexits.code(ending)
         }
     }
@@ -82,15 +82,15 @@ pub(super) fn block_on(future: impl Future<Output = ExitCode>) -> ExitCode {
         Ok(runtime) => {
             let code = runtime.block_on(future);
             // Dropping the runtime would wait forever for blocked threads.
-            runtime.shutdown_timeout(LAST_THREADS);
+            runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
             code
         }
-        Err(error) => done(Err(format!("cannot start the async runtime: {error}"))),
+        Err(error) => exit_code(Err(format!("cannot start the async runtime: {error}"))),
     }
 }
 
 /// Prints a secret that is shown only once. Unlike for other output, a closed pipe is an error.
-pub(super) fn hand_out(answer: &str) -> Result<(), String> {
+pub(super) fn print_secret(answer: &str) -> Result<(), String> {
     use std::io::Write as _;
     let mut stdout = std::io::stdout().lock();
     let written = stdout.write_all(answer.as_bytes()).and_then(|()| stdout.flush());

@@ -5,13 +5,13 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use cli::{Global, LocalNode, Status};
+use cli::{GlobalOptions, LocalNode, Status};
 
 use super::shared::text;
 use crate::admin::AdminClient;
 use crate::config::Config;
 
-pub(super) async fn run(status: Status, config: &Path, global: Global) -> ExitCode {
+pub(super) async fn run(status: Status, config: &Path, global: GlobalOptions) -> ExitCode {
     let local_node = local_node(config).await;
     cli::status(status, local_node, global).await
 }
@@ -22,7 +22,7 @@ async fn local_node(file: &Path) -> LocalNode {
         Ok(config) => config,
         Err(why) => return silent(file.display().to_string(), why),
     };
-    match AdminClient::of(&config.data_dir).node().await {
+    match AdminClient::new(&config.data_dir).node().await {
         Ok(node) => {
             LocalNode { name: node.name, phase: node.phase, node_id: node.node_id, note: node.note }
         }

@@ -6,29 +6,29 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use cluster_service::{bootstrap_token, installation_token, new_cluster_id};
+use cluster_service::{auto_join_token_id, bootstrap_token, new_cluster_id};
 use crypto::sign::OperatorKey;
 use hsm::{NodeKeys, Slot};
 use model::{
-    Callers, Cause, EpochState, KekEpoch, Member, Plan, Records, SUCCESSION_FORMAT, Standing,
-    Tombstones, view,
+    CredentialHandling, EpochState, KekEpoch, Member, MembershipState, Records, SUCCESSION_FORMAT,
+    SuccessionCause, SuccessionPlan, Tombstones, view,
 };
 use model_types::{Epoch, MemberRole, NodeId, Revision, Time};
-use pipeline::Seams;
+use pipeline::Environment;
 use serde::Serialize;
-use trust::Pinned;
-use trust::{Signature, Statement};
+use trust::TrustRoot;
+use trust::{MemberStatement, Signature};
 
-use super::key_counts::Census;
-use super::shared::{hand_out, text};
+use super::key_counts::KeyCounts;
+use super::shared::{print_secret, text};
 use crate::config::Config;
-use crate::data_dir::{DataDir, Local};
-use crate::logging::say;
+use crate::data_dir::{DataDir, LocalMembership};
+use crate::logging::print_stderr;
 
 /// The state of the old cluster, from which its successor is built.
 pub(crate) struct Predecessor<'a, R> {
     pub(crate) records: &'a R,
-    pub(crate) cause: Cause,
+    pub(crate) cause: SuccessionCause,
     /// The term of the old cluster's last log entry.
     pub(crate) term: u64,
     pub(crate) index: u64,
@@ -37,7 +37,7 @@ pub(crate) struct Predecessor<'a, R> {
 }
 
 /// The operator's options for a restore or recovery.
-pub(crate) struct Wanted {
+pub(crate) struct SuccessorOptions {
     pub(crate) operator_keys: Vec<PathBuf>,
     pub(crate) reason: String,
     pub(crate) drop_tokens: bool,
@@ -47,20 +47,20 @@ pub(crate) struct Wanted {
 }
 
 /// A successor cluster that is fully planned but not yet written to disk.
-pub(crate) struct Heir {
-    plan: Plan,
+pub(crate) struct PlannedSuccessor {
+    plan: SuccessionPlan,
     changes: model::Changes,
-    pinned: Pinned,
+    pinned: TrustRoot,
     last_term: u64,
     token: Option<String>,
     authority_pem: Option<String>,
     from: String,
-    census: Census,
+    census: KeyCounts,
 }
 
 /// The JSON output of a successful `restore` or `recover`.
 #[derive(Serialize)]
-pub(crate) struct Succeeded {
+pub(crate) struct SuccessorReport {
     node_id: u64,
     cluster_id: String,
     lineage_id: String,
@@ -68,7 +68,7 @@ pub(crate) struct Succeeded {
     from_index: u64,
     state_digest: String,
     #[serde(flatten)]
-    census: Census,
+    census: KeyCounts,
     #[serde(skip_serializing_if = "Option::is_none")]
     token: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -77,12 +77,12 @@ pub(crate) struct Succeeded {
 
 /// Returns the KEK epochs that a successor cluster needs: the active one, and any that still wrap
 /// keys.
-pub(crate) fn needed(records: &impl Records) -> Result<Vec<KekEpoch>, String> {
+pub(crate) fn needed_epochs(records: &impl Records) -> Result<Vec<KekEpoch>, String> {
     let cluster = view::cluster(records).map_err(text)?.ok_or("there is no cluster in it")?;
     let mut needed = Vec::new();
     for epoch in view::epochs(records).map_err(text)? {
         let over = matches!(epoch.state, EpochState::Retired | EpochState::Abandoned);
-        let under = view::count_under(records, epoch.epoch).map_err(text)?;
+        let under = view::count_under_epoch(records, epoch.epoch).map_err(text)?;
         if !over && (epoch.epoch == cluster.active_epoch || under > 0) {
             needed.push(epoch);
         }
@@ -92,7 +92,7 @@ pub(crate) fn needed(records: &impl Records) -> Result<Vec<KekEpoch>, String> {
 
 /// Imports each needed KEK that the HSM lacks, from the wrapped copy that `share` finds. The HSM
 /// rejects a copy that fails the KEK's check value.
-pub(crate) async fn take_shares(
+pub(crate) async fn import_keks(
     slot: &Slot,
     needed: &[KekEpoch],
     share: impl Fn(&KekEpoch) -> Result<Option<Vec<u8>>, String>,
@@ -101,11 +101,11 @@ pub(crate) async fn take_shares(
     for epoch in needed {
         let kek = hsm::KekId(epoch.kek.0);
         let number = epoch.epoch;
-        let held = slot.holds(kek).await.map_err(|error| format!("the slot: {error}"))?;
+        let held = slot.has_kek(kek).await.map_err(|error| format!("the slot: {error}"))?;
         let share = share(epoch)?;
         match &share {
             Some(share) if !held => slot
-                .accept_share(kek, share.clone(), epoch.canary.clone())
+                .import_kek(kek, share.clone(), epoch.canary.clone())
                 .await
                 .map_err(|error| format!("the share of epoch {number}: {error}"))?,
             None if !held => {
@@ -122,13 +122,13 @@ pub(crate) async fn take_shares(
 }
 
 /// Plans the successor cluster without writing anything.
-pub(crate) fn decide<R: Records>(
+pub(crate) fn plan_successor<R: Records>(
     config: &Config,
     keys: &NodeKeys,
     before: &Predecessor<'_, R>,
-    wanted: Wanted,
+    wanted: SuccessorOptions,
     shares: BTreeMap<Epoch, Vec<u8>>,
-) -> Result<Heir, String> {
+) -> Result<PlannedSuccessor, String> {
     let cluster =
         view::cluster(before.records).map_err(text)?.ok_or("there is no cluster in it")?;
     // Do not create a replica in a state format that this node's `format_max` would prevent it from
@@ -141,43 +141,44 @@ pub(crate) fn decide<R: Records>(
         ));
     }
     let links = view::operators_links(before.records).map_err(text)?;
-    let pinned = Pinned::latest(cluster.lineage, cluster.operators.clone(), &links);
+    let pinned = TrustRoot::latest(cluster.lineage, cluster.operators.clone(), &links);
     let member = first_member(config, keys, &pinned, cluster.next_node, &wanted.operator_keys)?;
-    let seams = Seams::system();
+    let environment = Environment::system();
     let (callers, token) = if wanted.drop_tokens {
-        let (token, text) = bootstrap_token(&seams).map_err(text)?;
-        (Callers::Dropped { bootstrap: Box::new(token) }, Some(text))
+        let (token, text) = bootstrap_token(&environment).map_err(text)?;
+        (CredentialHandling::Dropped { bootstrap: Box::new(token) }, Some(text))
     } else {
-        (Callers::Kept, None)
+        (CredentialHandling::Kept, None)
     };
     // If API tokens are kept, also keep the auto-bootstrap join token, so that the expected members
     // can rejoin.
-    let admits = matches!(callers, Callers::Kept).then(|| installation_token(cluster.lineage));
-    let plan = Plan {
+    let admits =
+        matches!(callers, CredentialHandling::Kept).then(|| auto_join_token_id(cluster.lineage));
+    let plan = SuccessionPlan {
         cause: before.cause,
-        cluster: new_cluster_id(&seams).map_err(text)?,
+        cluster: new_cluster_id(&environment).map_err(text)?,
         member,
         reason: wanted.reason,
         term: before.term,
         index: before.index,
         revision: Revision(before.index + 1),
-        at: seams.now(),
+        at: environment.now(),
         shares,
-        callers,
-        admits,
+        credentials: callers,
+        kept_join_token: admits,
         tombstones: wanted.tombstones,
         audit_from: wanted.audit_from,
     };
-    let changes = model::succeed(before.records, &plan).map_err(text)?;
+    let changes = model::create_successor(before.records, &plan).map_err(text)?;
     let authority = view::authority(before.records).map_err(text)?;
-    Ok(Heir {
+    Ok(PlannedSuccessor {
         changes,
         pinned,
         last_term: before.last_term,
         token,
         authority_pem: authority.map(|authority| authority.certificate_pem),
         from: cluster.id.to_string(),
-        census: Census::of(before.records).map_err(text)?,
+        census: KeyCounts::of(before.records).map_err(text)?,
         plan,
     })
 }
@@ -187,12 +188,12 @@ pub(crate) fn decide<R: Records>(
 fn first_member(
     config: &Config,
     keys: &NodeKeys,
-    pinned: &Pinned,
+    pinned: &TrustRoot,
     node: NodeId,
     operator_keys: &[PathBuf],
 ) -> Result<Member, String> {
     let operators = cli::kit::operator_keys(operator_keys).map_err(text)?;
-    let statement = Statement {
+    let statement = MemberStatement {
         lineage: pinned.lineage,
         node,
         name: config.name.clone(),
@@ -213,7 +214,7 @@ fn first_member(
         peer_address: config.peers.advertise.clone(),
         zone: config.zone.clone(),
         role: MemberRole::Voter,
-        standing: Standing::Admitted,
+        standing: MembershipState::Admitted,
         joined_at: Time::default(),
     };
     member.verified(pinned).map_err(|refused| {
@@ -227,13 +228,14 @@ fn first_member(
 pub(crate) fn seed_replica(
     dir: &DataDir,
     config: &Config,
-    heir: Heir,
+    successor: PlannedSuccessor,
     records: &impl Records,
-    leaves: Option<&mut dyn Iterator<Item = raft_store::Stretch>>,
-) -> Result<Succeeded, String> {
-    let Heir { plan, changes, pinned, last_term, token, authority_pem, from, census } = heir;
+    leaves: Option<&mut dyn Iterator<Item = raft_store::LeafBatch>>,
+) -> Result<SuccessorReport, String> {
+    let PlannedSuccessor { plan, changes, pinned, last_term, token, authority_pem, from, census } =
+        successor;
     let node = plan.member.node;
-    let local = Local {
+    let local = LocalMembership {
         node,
         name: config.name.clone(),
         cluster: plan.cluster,
@@ -258,10 +260,10 @@ pub(crate) fn seed_replica(
     let at = (last_term + 1, plan.revision.0);
     let seeded = raft_store::seed_replica(&replica, at, records, &changes).map_err(text)?;
     if let Some(leaves) = leaves {
-        say(format_args!("copying the audit log"));
+        print_stderr(format_args!("copying the audit log"));
         for lacking in raft_store::seed_leaves(&replica, records, leaves).map_err(text)? {
             let (first, last) = (lacking.start, lacking.end - 1);
-            say(format_args!(
+            print_stderr(format_args!(
                 "leaves {first} to {last} are not copied: they are missing or damaged, or do not \
                  fit on the disk"
             ));
@@ -272,7 +274,7 @@ pub(crate) fn seed_replica(
         cause = ?plan.cause, from, index = plan.index, cluster = %plan.cluster, %node,
         reason = plan.reason, "a new cluster takes the place of an old one"
     );
-    Ok(Succeeded {
+    Ok(SuccessorReport {
         node_id: node.0,
         cluster_id: plan.cluster.to_string(),
         lineage_id: lineage.to_string(),
@@ -285,27 +287,27 @@ pub(crate) fn seed_replica(
     })
 }
 
-impl Succeeded {
+impl SuccessorReport {
     /// Prints the result as JSON to stdout, and the next steps to stderr.
-    pub(crate) fn tell(&self) -> Result<(), String> {
-        say(format_args!(
+    pub(crate) fn print(&self) -> Result<(), String> {
+        print_stderr(format_args!(
             "created the cluster {} with one node: start `strongroom server`, then join the \
              other nodes",
             self.cluster_id
         ));
-        say(format_args!(
+        print_stderr(format_args!(
             "the leader will rotate the symmetric encryption keys. Asymmetric, MAC, imported and \
              deterministic keys stay as they are: `strongroom status` lists them for their owners"
         ));
         if self.token.is_some() {
-            say(format_args!(
+            print_stderr(format_args!(
                 "tokens, sessions, machines' secrets and issuers are dropped; policies, machines \
                  and the bindings of external identities are kept"
             ));
-            say(format_args!(
+            print_stderr(format_args!(
                 "the bootstrap token has every role: create other tokens, then revoke it"
             ));
         }
-        hand_out(&(serde_json::to_string_pretty(self).map_err(text)? + "\n"))
+        print_secret(&(serde_json::to_string_pretty(self).map_err(text)? + "\n"))
     }
 }

@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use hsm::OpenError;
 
-use crate::admin::AskError;
-use crate::config::Wrong;
+use crate::admin::AdminClientError;
+use crate::config::ConfigError;
 use crate::data_dir::DataDirError;
 use crate::slot::SlotError;
 
@@ -20,9 +20,9 @@ pub(crate) struct Sysexits {
 
 /// The category of a failure. The value is its exit code under `--sysexits`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Ending {
+pub(crate) enum ExitKind {
     /// A possibly transient failure, which a restart may fix.
-    Trouble = 1,
+    Transient = 1,
     Usage = 64,
     /// The data directory is corrupt or does not belong to this node.
     Data = 65,
@@ -34,76 +34,76 @@ pub(crate) enum Ending {
 }
 
 impl Sysexits {
-    pub(crate) fn code(self, ending: Ending) -> ExitCode {
+    pub(crate) fn code(self, ending: ExitKind) -> ExitCode {
         ExitCode::from(if self.sysexits { ending as u8 } else { 1 })
     }
 }
 
 /// A command's error message and exit code category.
 #[derive(Debug)]
-pub(crate) struct Failed {
-    pub(crate) why: String,
-    pub(crate) ending: Ending,
+pub(crate) struct CommandError {
+    pub(crate) message: String,
+    pub(crate) kind: ExitKind,
 }
 
-impl From<String> for Failed {
+impl From<String> for CommandError {
     fn from(why: String) -> Self {
-        Self { why, ending: Ending::Trouble }
+        Self { message: why, kind: ExitKind::Transient }
     }
 }
 
-impl From<Failed> for String {
-    fn from(failed: Failed) -> Self {
-        failed.why
+impl From<CommandError> for String {
+    fn from(failed: CommandError) -> Self {
+        failed.message
     }
 }
 
-impl From<AskError> for Failed {
-    fn from(error: AskError) -> Self {
+impl From<AdminClientError> for CommandError {
+    fn from(error: AdminClientError) -> Self {
         error.to_string().into()
     }
 }
 
-impl From<Wrong> for Failed {
-    fn from(wrong: Wrong) -> Self {
-        Self { why: wrong.to_string(), ending: Ending::Configuration }
+impl From<ConfigError> for CommandError {
+    fn from(wrong: ConfigError) -> Self {
+        Self { message: wrong.to_string(), kind: ExitKind::Configuration }
     }
 }
 
-impl From<DataDirError> for Failed {
+impl From<DataDirError> for CommandError {
     fn from(error: DataDirError) -> Self {
-        Self { why: error.to_string(), ending: Ending::of_data_dir(&error) }
+        Self { message: error.to_string(), kind: ExitKind::from_data_dir_error(&error) }
     }
 }
 
-impl From<raft_store::OpenError> for Failed {
+impl From<raft_store::OpenError> for CommandError {
     fn from(error: raft_store::OpenError) -> Self {
-        Self { why: error.to_string(), ending: Ending::of_replica(&error) }
+        Self { message: error.to_string(), kind: ExitKind::from_replica_error(&error) }
     }
 }
 
-impl From<SlotError> for Failed {
+impl From<SlotError> for CommandError {
     fn from(error: SlotError) -> Self {
-        Self { why: error.to_string(), ending: Ending::of_slot(&error) }
+        Self { message: error.to_string(), kind: ExitKind::from_slot_error(&error) }
     }
 }
 
-impl Ending {
-    pub(crate) fn of_data_dir(error: &DataDirError) -> Self {
+impl ExitKind {
+    pub(crate) fn from_data_dir_error(error: &DataDirError) -> Self {
         match error {
-            DataDirError::Io { .. } | DataDirError::InUse(_) => Self::Trouble,
+            DataDirError::Io { .. } | DataDirError::InUse(_) => Self::Transient,
             DataDirError::Unreadable { .. }
             | DataDirError::Foreign { .. }
             | DataDirError::NotOurs(_) => Self::Data,
         }
     }
 
-    pub(crate) fn of_replica(error: &raft_store::OpenError) -> Self {
-        if error.is_lasting() { Self::Data } else { Self::Trouble }
+    pub(crate) fn from_replica_error(error: &raft_store::OpenError) -> Self {
+        if error.is_permanent() { Self::Data } else { Self::Transient }
     }
 
-    pub(crate) fn of_slot(error: &SlotError) -> Self {
-        let SlotError::Open(error) = error else { return Self::Trouble };
+    pub(crate) fn from_slot_error(error: &SlotError) -> Self {
+        let SlotError::Open(error) = error else { return Self::Transient };
         match error {
             OpenError::WrongPin
             | OpenError::PinRefused(_)
@@ -117,7 +117,7 @@ impl Ending {
             OpenError::MissingLibrary { .. }
             | OpenError::NoSuchToken { .. }
             | OpenError::Tries { .. }
-            | OpenError::Unusable { .. } => Self::Trouble,
+            | OpenError::Unusable { .. } => Self::Transient,
         }
     }
 }

@@ -3,10 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
-use outbound::{ClientCertificate, Folder, Hosts, Proxy};
-use pipeline::AuditShape;
+use outbound::{AllowedHosts, ClientCertificate, Proxy, SinkDirectory};
+use pipeline::AuditLogOptions;
 
-use super::reader::{Reader, Section};
+use super::reader::{ConfigReader, Section};
 use super::values::{allowed_host, bytes, host_and_port, path};
 
 /// For benchmarks only: cryptographic operations use a read barrier and write no audit record.
@@ -17,20 +17,20 @@ const _: () = assert!(
 );
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Audit {
-    pub(crate) shape: Option<AuditShape>,
+pub(crate) struct AuditConfig {
+    pub(crate) shape: Option<AuditLogOptions>,
     /// The audit log's directory, if it is on a separate disk.
     pub(crate) dir: Option<PathBuf>,
     size_max: Option<u64>,
     files: Option<PathBuf>,
-    hosts: Hosts,
+    hosts: AllowedHosts,
     proxy: Option<Proxy>,
     witness_proxy: Option<Proxy>,
     client_certificate: Option<ClientCertificate>,
 }
 
-impl Audit {
-    pub(crate) fn options(&self, data_dir: &Path, reserve: u64) -> audit_service::Options {
+impl AuditConfig {
+    pub(crate) fn options(&self, data_dir: &Path, reserve: u64) -> audit_service::AuditOptions {
         let Self {
             dir,
             size_max: bytes_max,
@@ -50,13 +50,13 @@ impl Audit {
         let guarded = dir.into_iter().chain([data_dir.to_owned()]).collect();
         // Set the file sinks' free-space limit between the level at which the audit log frees space
         // and the one at which changes are rejected.
-        let folder = Folder {
-            bound: files.unwrap_or_else(|| home.clone()),
-            home,
-            guarded,
+        let folder = SinkDirectory {
+            allowed_root: files.unwrap_or_else(|| home.clone()),
+            base: home,
+            data_directories: guarded,
             free_min: reserve / 2 * 3,
         };
-        audit_service::Options {
+        audit_service::AuditOptions {
             bytes_max,
             folder,
             hosts,
@@ -68,11 +68,11 @@ impl Audit {
 }
 
 pub(super) fn read<'a>(
-    reader: &mut Reader<'a>,
+    reader: &mut ConfigReader<'a>,
     root: &mut Section<'a>,
     proxy: Option<Proxy>,
-) -> Audit {
-    let (mut section, usual) = (reader.section(root, "audit", false), AuditShape::default());
+) -> AuditConfig {
+    let (mut section, usual) = (reader.section(root, "audit", false), AuditLogOptions::default());
     let name = reader.optional(&mut section, "name", |text| {
         let fits = merkle_log::is_name(text) && text.len() <= 128;
         fits.then(|| text.to_owned())
@@ -88,11 +88,11 @@ pub(super) fn read<'a>(
         bytes(text).ok_or("must be a size such as 2GiB".into())
     });
     let files = reader.optional(&mut section, "files", path);
-    let hosts = Hosts(reader.optional_list(&mut section, "hosts", allowed_host));
+    let hosts = AllowedHosts(reader.optional_list(&mut section, "hosts", allowed_host));
     let witness_proxy = reader.optional(&mut section, "witness_proxy", host_and_port);
     let witness_proxy = witness_proxy.map(|address| Proxy { address, ..Proxy::default() });
     if section.has("client_certificate") != section.has("client_key") {
-        reader.wrong(
+        reader.add_error(
             section.line(),
             "[audit]: `client_certificate` and `client_key` must be set together",
         );
@@ -101,11 +101,11 @@ pub(super) fn read<'a>(
     let key = reader.optional(&mut section, "client_key", path);
     let client_certificate = chain.zip(key).map(|(chain, key)| ClientCertificate { chain, key });
     reader.finish(section);
-    let shape = AuditShape {
+    let shape = AuditLogOptions {
         name: name.unwrap_or(usual.name),
         segment_level: level.unwrap_or(usual.segment_level),
     };
-    Audit {
+    AuditConfig {
         shape: (!UNAUDITED).then_some(shape),
         dir,
         size_max,

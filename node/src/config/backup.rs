@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use crypto::backup::Recipient;
 
-use super::reader::{Reader, Section};
+use super::reader::{ConfigReader, Section};
 use super::values::{duration, path};
 
 /// Settings for the scheduled backups that are assigned to this node.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Backup {
+pub(crate) struct BackupConfig {
     pub(crate) interval: Duration,
     /// The destination directory, which must already exist.
     pub(crate) folder: PathBuf,
@@ -21,7 +21,10 @@ pub(crate) struct Backup {
     pub(crate) audit: bool,
 }
 
-pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Option<Backup> {
+pub(super) fn read<'a>(
+    reader: &mut ConfigReader<'a>,
+    root: &mut Section<'a>,
+) -> Option<BackupConfig> {
     let mut section = reader.section(root, "backup", true);
     let interval = reader.required(&mut section, "interval", duration);
     let folder = reader.required(&mut section, "folder", path);
@@ -33,5 +36,11 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Optio
     });
     let audit = !section.has("audit") || reader.flag(&mut section, "audit");
     reader.finish(section);
-    Some(Backup { interval: interval?, folder: folder?, keep, recipients: recipients?, audit })
+    Some(BackupConfig {
+        interval: interval?,
+        folder: folder?,
+        keep,
+        recipients: recipients?,
+        audit,
+    })
 }

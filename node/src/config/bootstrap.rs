@@ -5,18 +5,18 @@ use std::path::PathBuf;
 
 use model_types::Minting;
 
-use super::reader::{Reader, Section};
+use super::reader::{ConfigReader, Section};
 use super::values::{host_and_port, path, word};
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Bootstrap {
+pub(crate) struct BootstrapConfig {
     /// The peer address of each expected member, by its name.
     pub(crate) expect: BTreeMap<String, String>,
     /// The file with the secret that only the expected members share.
     pub(crate) secret_file: PathBuf,
     /// Files prepared by the operators. If absent, the bootstrapping node generates a temporary
     /// operator key.
-    pub(crate) operators: Option<Authorized>,
+    pub(crate) operators: Option<OperatorFiles>,
     /// The file to which the bootstrapping node writes the first API token.
     pub(crate) token_file: Option<PathBuf>,
     /// The cluster's initial `minting` setting (whether admins may grant themselves roles), if this
@@ -26,17 +26,17 @@ pub(crate) struct Bootstrap {
 
 /// The files that operators prepared with `strongroom operator grant`.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Authorized {
+pub(crate) struct OperatorFiles {
     pub(crate) operators_file: PathBuf,
     pub(crate) grant_file: PathBuf,
 }
 
 /// Parses `[bootstrap]`. `own` is this node's name and advertised peer address.
 pub(super) fn read<'a>(
-    reader: &mut Reader<'a>,
+    reader: &mut ConfigReader<'a>,
     root: &mut Section<'a>,
     own: Option<(&str, &str)>,
-) -> Option<Bootstrap> {
+) -> Option<BootstrapConfig> {
     let mut section = reader.section(root, "bootstrap", true);
     let line = section.line();
     let names = reader.list(&mut section, "expect", word);
@@ -51,12 +51,14 @@ pub(super) fn read<'a>(
     reader.finish(section);
 
     let operators = match (operators_file, grant_file) {
-        (Some(operators_file), Some(grant_file)) => Some(Authorized { operators_file, grant_file }),
+        (Some(operators_file), Some(grant_file)) => {
+            Some(OperatorFiles { operators_file, grant_file })
+        }
         (None, None) => None,
         (Some(_), None) | (None, Some(_)) => {
             let why = "[bootstrap]: `operators_file` and `grant_file` are needed together: `strongroom \
                        operator grant` writes both";
-            reader.wrong(line, why);
+            reader.add_error(line, why);
             None
         }
     };
@@ -67,13 +69,13 @@ pub(super) fn read<'a>(
             "[bootstrap]: {names} names in `expect`, {addresses} addresses in `peers`: the \
                  lists must have the same length"
         );
-        reader.wrong(line, why);
+        reader.add_error(line, why);
         return None;
     }
     let count = names.len();
     let expect: BTreeMap<_, _> = names.into_iter().zip(addresses).collect();
     if expect.len() != count {
-        reader.wrong(line, "[bootstrap]: a name appears twice in `expect`");
+        reader.add_error(line, "[bootstrap]: a name appears twice in `expect`");
     }
     if let Some((name, advertise)) = own
         && let Some((other, _)) = expect.iter().find(|(_, address)| *address == advertise)
@@ -82,7 +84,7 @@ pub(super) fn read<'a>(
         let why = format!(
             "[bootstrap]: `peers` has this node's address for {other}, and `name` in [node] is {name}"
         );
-        reader.wrong(line, why);
+        reader.add_error(line, why);
     }
-    Some(Bootstrap { expect, secret_file: secret_file?, operators, token_file, minting })
+    Some(BootstrapConfig { expect, secret_file: secret_file?, operators, token_file, minting })
 }

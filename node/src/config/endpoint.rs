@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::reader::{Reader, Section};
+use super::reader::{ConfigReader, Section};
 use super::values::{address, host_and_port};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -12,14 +12,17 @@ pub(crate) struct Endpoint {
     pub(crate) advertise: String,
 }
 
-pub(super) fn read<'a>(reader: &mut Reader<'a>, mut section: Section<'a>) -> Option<Endpoint> {
+pub(super) fn read<'a>(
+    reader: &mut ConfigReader<'a>,
+    mut section: Section<'a>,
+) -> Option<Endpoint> {
     let listen = reader.required(&mut section, "listen", address);
     let advertise = reader.optional(&mut section, "advertise", host_and_port);
     let line = section.line();
     reader.finish(section);
     let listen = listen?;
     if advertise.is_none() && listen.ip().is_unspecified() {
-        reader.wrong(line, "`advertise` is needed when `listen` is a wildcard address");
+        reader.add_error(line, "`advertise` is needed when `listen` is a wildcard address");
         return None;
     }
     Some(Endpoint { listen, advertise: advertise.unwrap_or_else(|| listen.to_string()) })

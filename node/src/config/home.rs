@@ -13,15 +13,15 @@ const HOME: [&str; 3] = ["~", "$HOME", "${HOME}"];
 
 /// An error from expanding a path. The message is printed after the configuration key.
 #[derive(Debug, Error, PartialEq)]
-pub(super) enum NoHome {
+pub(super) enum HomeExpansionError {
     #[error("begins with `{0}`, and HOME is not set: write the whole path")]
     Unset(String),
     #[error("begins with `{0}`, which is not expanded: write the whole path")]
-    Another(String),
+    OtherUser(String),
 }
 
 /// Expands a leading `~` or `$HOME` to `home`, the current user's home directory.
-pub(super) fn expand(text: &str, home: Option<OsString>) -> Result<PathBuf, NoHome> {
+pub(super) fn expand(text: &str, home: Option<OsString>) -> Result<PathBuf, HomeExpansionError> {
     let literal = PathBuf::from(text);
     let (first, rest) = text.split_once('/').unwrap_or((text, ""));
     let is_home = HOME.contains(&first);
@@ -30,10 +30,10 @@ pub(super) fn expand(text: &str, home: Option<OsString>) -> Result<PathBuf, NoHo
         return Ok(literal);
     }
     if is_another_home {
-        return Err(NoHome::Another(first.to_owned()));
+        return Err(HomeExpansionError::OtherUser(first.to_owned()));
     }
     let home = home.map(PathBuf::from).filter(|home| home.is_absolute());
-    let home = home.ok_or_else(|| NoHome::Unset(first.to_owned()))?;
+    let home = home.ok_or_else(|| HomeExpansionError::Unset(first.to_owned()))?;
     Ok(home.join(rest.trim_start_matches('/')))
 }
 
@@ -69,10 +69,10 @@ mod tests {
         ] {
             assert_eq!(expand(text), Ok(expected.into()), "{text}");
         }
-        assert_eq!(expand("~kms/data"), Err(NoHome::Another("~kms".into())));
+        assert_eq!(expand("~kms/data"), Err(HomeExpansionError::OtherUser("~kms".into())));
         for home in [None, Some(""), Some("relative")] {
             let refused = super::expand("~/data", home.map(OsString::from));
-            assert_eq!(refused, Err(NoHome::Unset("~".into())));
+            assert_eq!(refused, Err(HomeExpansionError::Unset("~".into())));
         }
     }
 

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use hsm::{Accept, PinSource};
+use hsm::{PinSource, TokenWeakness};
 
-use super::reader::{Reader, Section};
-use super::values::{Reason, duration, path};
+use super::reader::{ConfigReader, Section};
+use super::values::{InvalidValue, duration, path};
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Hsm {
+pub(crate) struct HsmConfig {
     pub(crate) token: Token,
     pub(crate) workers: usize,
     pub(crate) deadline: Duration,
@@ -32,11 +32,11 @@ pub(crate) enum Token {
         serial: Option<String>,
         pin: PinSource,
         /// The HSM weaknesses that the operator has explicitly accepted.
-        accept: BTreeSet<Accept>,
+        accept: BTreeSet<TokenWeakness>,
     },
 }
 
-pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Option<Hsm> {
+pub(super) fn read<'a>(reader: &mut ConfigReader<'a>, root: &mut Section<'a>) -> Option<HsmConfig> {
     let mut section = reader.section(root, "hsm", true);
     let kind = reader.required(&mut section, "kind", |text| match text {
         "embedded" | "pkcs11" => Ok(text.to_owned()),
@@ -66,11 +66,11 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Optio
     let deadline = reader.defaulted(&mut section, "deadline", "5s", duration);
     let environment = reader.strings(&mut section, "environment");
     reader.finish(section);
-    Some(Hsm { token: token?, workers, deadline, environment })
+    Some(HsmConfig { token: token?, workers, deadline, environment })
 }
 
-fn pkcs11<'a>(reader: &mut Reader<'a>, section: &mut Section<'a>) -> Option<Token> {
-    let plain = |text: &str| Ok::<_, Reason>(text.to_owned());
+fn pkcs11<'a>(reader: &mut ConfigReader<'a>, section: &mut Section<'a>) -> Option<Token> {
+    let plain = |text: &str| Ok::<_, InvalidValue>(text.to_owned());
     let module = reader.required(section, "module", path);
     let token_label = reader.required(section, "token_label", plain);
     let serial = reader.optional(section, "serial", plain);
@@ -84,7 +84,7 @@ fn pkcs11<'a>(reader: &mut Reader<'a>, section: &mut Section<'a>) -> Option<Toke
         (true, Some(_)) => {
             let why = "hsm.pin_file must not be set: with `protected_authentication` the PIN is typed \
                  at the device";
-            reader.wrong(section.line(), why);
+            reader.add_error(section.line(), why);
             None
         }
         (true, None) => Some(PinSource::Protected),
@@ -92,7 +92,7 @@ fn pkcs11<'a>(reader: &mut Reader<'a>, section: &mut Section<'a>) -> Option<Toke
     };
     let accept = if section.has("accept") {
         let named = reader.list(section, "accept", |text| {
-            text.parse::<Accept>().map_err(|error| error.to_string().into())
+            text.parse::<TokenWeakness>().map_err(|error| error.to_string().into())
         });
         named.map(BTreeSet::from_iter)
     } else {

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use super::reader::{Reader, Section};
-use super::values::{Reason, path};
+use super::reader::{ConfigReader, Section};
+use super::values::{InvalidValue, path};
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Log {
+pub(crate) struct LogConfig {
     pub(crate) format: LogFormat,
     /// A level, or a `tracing` filter such as `info,raft_store=debug`.
     pub(crate) level: String,
@@ -20,9 +20,9 @@ pub(crate) enum LogFormat {
     Text,
 }
 
-pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Log {
+pub(super) fn read<'a>(reader: &mut ConfigReader<'a>, root: &mut Section<'a>) -> LogConfig {
     let mut section = reader.section(root, "log", false);
-    let log = Log {
+    let log = LogConfig {
         format: reader.defaulted(&mut section, "format", "json", format),
         level: reader.defaulted(&mut section, "level", "info", level),
         file: reader.optional(&mut section, "file", path),
@@ -31,7 +31,7 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Log {
     log
 }
 
-fn format(text: &str) -> Result<LogFormat, Reason> {
+fn format(text: &str) -> Result<LogFormat, InvalidValue> {
     match text {
         "json" => Ok(LogFormat::Json),
         "text" => Ok(LogFormat::Text),
@@ -39,7 +39,7 @@ fn format(text: &str) -> Result<LogFormat, Reason> {
     }
 }
 
-fn level(text: &str) -> Result<String, Reason> {
+fn level(text: &str) -> Result<String, InvalidValue> {
     tracing_subscriber::EnvFilter::try_new(text)
         .map(|_| text.to_owned())
         .map_err(|_| "must be error, warn, info, debug, trace or a filter of them".into())

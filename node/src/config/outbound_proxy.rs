@@ -1,15 +1,15 @@
 //! `[outbound]`: the HTTP proxy through which a node reaches issuers, sinks and witnesses.
 
-use outbound::{Hosts, NoProxy, Proxy};
+use outbound::{AllowedHosts, NoProxy, Proxy};
 
-use super::reader::{Reader, Section};
-use super::values::{Reason, path};
+use super::reader::{ConfigReader, Section};
+use super::values::{InvalidValue, path};
 
 /// Hosts that always bypass the proxy. Secrets may be sent to loopback without TLS, so that traffic
 /// must not leave the machine.
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.0/8", "::1"];
 
-pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Option<Proxy> {
+pub(super) fn read<'a>(reader: &mut ConfigReader<'a>, root: &mut Section<'a>) -> Option<Proxy> {
     let mut section = reader.section(root, "outbound", false);
     let address = reader.required(&mut section, "proxy", proxy_address);
     let credentials_file = reader.optional(&mut section, "proxy_credentials_file", path);
@@ -23,9 +23,9 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Optio
     Some(Proxy { address: address?, credentials_file, exceptions })
 }
 
-fn proxy_address(text: &str) -> Result<String, Reason> {
+fn proxy_address(text: &str) -> Result<String, InvalidValue> {
     let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
-    match Hosts::entry(address) {
+    match AllowedHosts::parse_entry(address) {
         Some((_, Some(_))) => Ok(address.to_owned()),
         _ => Err(
             "must be `http://host:port`; a user and password belong in `proxy_credentials_file`"

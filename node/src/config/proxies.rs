@@ -3,15 +3,15 @@
 use api::ServeOptions;
 use model_types::Network;
 
-use super::reader::{Reader, Section};
+use super::reader::{ConfigReader, Section};
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Proxies {
+pub(crate) struct ProxyConfig {
     trusted: Vec<Network>,
     proxy_protocol: bool,
 }
 
-impl Proxies {
+impl ProxyConfig {
     /// Returns the default listener options with these proxy settings applied.
     pub(crate) fn serve_options(&self) -> ServeOptions {
         ServeOptions {
@@ -26,7 +26,7 @@ impl Proxies {
     }
 }
 
-pub(super) fn read<'a>(reader: &mut Reader<'a>, section: &mut Section<'a>) -> Proxies {
+pub(super) fn read<'a>(reader: &mut ConfigReader<'a>, section: &mut Section<'a>) -> ProxyConfig {
     let trusted = reader.optional_list(section, "trusted_proxies", |text| {
         text.parse::<Network>().map_err(|why| why.to_string().into())
     });
@@ -34,7 +34,7 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, section: &mut Section<'a>) -> Pr
     let trusted = trusted.unwrap_or_default();
     if proxy_protocol && trusted.is_empty() {
         let why = "[api]: `proxy_protocol` needs `trusted_proxies`, the addresses of the balancers";
-        reader.wrong(section.line(), why);
+        reader.add_error(section.line(), why);
     }
-    Proxies { trusted, proxy_protocol }
+    ProxyConfig { trusted, proxy_protocol }
 }

@@ -8,9 +8,9 @@ use std::fmt::Display;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::values::Reason;
+use super::values::InvalidValue;
 
-pub(super) struct Reader<'a> {
+pub(super) struct ConfigReader<'a> {
     text: &'a str,
     root: Spanned<DeTable<'a>>,
     reasons: Vec<(usize, String)>,
@@ -21,7 +21,7 @@ pub(super) struct Section<'a> {
     name: &'static str,
     line: usize,
     table: Option<DeTable<'a>>,
-    asked: BTreeSet<&'static str>,
+    known_keys: BTreeSet<&'static str>,
     skip_rest: bool,
 }
 
@@ -32,7 +32,7 @@ impl Section<'_> {
 
     /// Returns whether the key is present, and marks it as known.
     pub(super) fn has(&mut self, key: &'static str) -> bool {
-        self.asked.insert(key);
+        self.known_keys.insert(key);
         self.table.as_ref().is_some_and(|table| table.get(key).is_some())
     }
 
@@ -52,20 +52,20 @@ impl Section<'_> {
     }
 }
 
-impl<'a> Reader<'a> {
+impl<'a> ConfigReader<'a> {
     pub(super) fn new(text: &'a str) -> Self {
         let (root, errors) = DeTable::parse_recoverable(text);
         let mut reader = Self { text, root, reasons: Vec::new() };
         for error in errors {
             let line = error.span().map_or(0, |span| reader.line_of(span.start));
-            reader.wrong(line, error.message());
+            reader.add_error(line, error.message());
         }
         reader
     }
 
     pub(super) fn root(&self) -> Section<'a> {
         let table = Some(self.root.get_ref().clone());
-        Section { name: "", line: 1, table, asked: BTreeSet::new(), skip_rest: false }
+        Section { name: "", line: 1, table, known_keys: BTreeSet::new(), skip_rest: false }
     }
 
     /// Opens a table inside `root`. For a nested table, `name` is the full dotted name, such as
@@ -77,9 +77,9 @@ impl<'a> Reader<'a> {
         required: bool,
     ) -> Section<'a> {
         let key = name.rsplit_once('.').map_or(name, |(_, key)| key);
-        root.asked.insert(key);
+        root.known_keys.insert(key);
         let mut section =
-            Section { name, line: 0, table: None, asked: BTreeSet::new(), skip_rest: false };
+            Section { name, line: 0, table: None, known_keys: BTreeSet::new(), skip_rest: false };
         match root.table.as_ref().and_then(|table| table.get_key_value(key)) {
             Some((key, value)) => {
                 section.line = self.line_of(key.span().start);
@@ -87,11 +87,14 @@ impl<'a> Reader<'a> {
                     DeValue::Table(table) => section.table = Some(table.clone()),
                     other => {
                         let found = other.type_str();
-                        self.wrong(section.line, format!("{name}: expected a table, got {found}"));
+                        self.add_error(
+                            section.line,
+                            format!("{name}: expected a table, got {found}"),
+                        );
                     }
                 }
             }
-            None if required => self.wrong(0, format!("the section [{name}] is missing")),
+            None if required => self.add_error(0, format!("the section [{name}] is missing")),
             None => {}
         }
         section
@@ -101,12 +104,12 @@ impl<'a> Reader<'a> {
         &mut self,
         section: &mut Section<'a>,
         key: &'static str,
-        parse: impl FnOnce(&str) -> Result<T, Reason>,
+        parse: impl FnOnce(&str) -> Result<T, InvalidValue>,
     ) -> Option<T> {
         let missing = section.table.is_some() && !section.has(key);
         if missing {
             let path = section.path(key);
-            self.wrong(section.line, format!("{path} is missing"));
+            self.add_error(section.line, format!("{path} is missing"));
         }
         self.optional(section, key, parse)
     }
@@ -116,7 +119,7 @@ impl<'a> Reader<'a> {
         section: &mut Section<'a>,
         key: &'static str,
         default: &str,
-        parse: impl Fn(&str) -> Result<T, Reason>,
+        parse: impl Fn(&str) -> Result<T, InvalidValue>,
     ) -> T {
         let default =
             parse(default).unwrap_or_else(|why| unreachable!("the default is allowed, but {why}"));
@@ -127,9 +130,9 @@ impl<'a> Reader<'a> {
         &mut self,
         section: &mut Section<'a>,
         key: &'static str,
-        parse: impl FnOnce(&str) -> Result<T, Reason>,
+        parse: impl FnOnce(&str) -> Result<T, InvalidValue>,
     ) -> Option<T> {
-        section.asked.insert(key);
+        section.known_keys.insert(key);
         let value = section.table.as_ref()?.get(key)?;
         let line = self.line_of(value.span().start);
         let text = match value.get_ref() {
@@ -137,7 +140,7 @@ impl<'a> Reader<'a> {
             DeValue::Integer(number) => number.to_string(),
             other => {
                 let (path, found) = (section.path(key), other.type_str());
-                self.wrong(line, format!("{path}: expected a string, got {found}"));
+                self.add_error(line, format!("{path}: expected a string, got {found}"));
                 return None;
             }
         };
@@ -145,7 +148,7 @@ impl<'a> Reader<'a> {
             Ok(value) => Some(value),
             Err(why) => {
                 let path = section.path(key);
-                self.wrong(line, format!("{path} {why}"));
+                self.add_error(line, format!("{path} {why}"));
                 None
             }
         }
@@ -153,7 +156,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a boolean that defaults to `false`.
     pub(super) fn flag(&mut self, section: &mut Section<'a>, key: &'static str) -> bool {
-        section.asked.insert(key);
+        section.known_keys.insert(key);
         let Some(value) = section.table.as_ref().and_then(|table| table.get(key)) else {
             return false;
         };
@@ -161,7 +164,7 @@ impl<'a> Reader<'a> {
             return *flag;
         }
         let (line, path) = (self.line_of(value.span().start), section.path(key));
-        self.wrong(line, format!("{path} must be true or false"));
+        self.add_error(line, format!("{path} must be true or false"));
         false
     }
 
@@ -170,19 +173,19 @@ impl<'a> Reader<'a> {
         &mut self,
         section: &mut Section<'a>,
         key: &'static str,
-        parse: impl Fn(&str) -> Result<T, Reason>,
+        parse: impl Fn(&str) -> Result<T, InvalidValue>,
     ) -> Option<Vec<T>> {
-        section.asked.insert(key);
+        section.known_keys.insert(key);
         let path = section.path(key);
         let Some(value) = section.table.as_ref()?.get(key) else {
-            self.wrong(section.line, format!("{path} is missing"));
+            self.add_error(section.line, format!("{path} is missing"));
             return None;
         };
         let line = self.line_of(value.span().start);
         let entries = match value.get_ref() {
             DeValue::Array(entries) if !entries.is_empty() => entries,
             _ => {
-                self.wrong(line, format!("{path}: expected a list of one or more strings"));
+                self.add_error(line, format!("{path}: expected a list of one or more strings"));
                 return None;
             }
         };
@@ -195,7 +198,7 @@ impl<'a> Reader<'a> {
             match parsed {
                 Ok(parsed) => list.push(parsed),
                 Err(why) => {
-                    self.wrong(self.line_of(entry.span().start), format!("{path}: {why}"));
+                    self.add_error(self.line_of(entry.span().start), format!("{path}: {why}"));
                     all = false;
                 }
             }
@@ -203,12 +206,12 @@ impl<'a> Reader<'a> {
         all.then_some(list)
     }
 
-    /// Like [`Reader::list`], but allows an empty list, and returns `None` if the key is absent.
+    /// Like [`ConfigReader::list`], but allows an empty list, and returns `None` if the key is absent.
     pub(super) fn optional_list<T>(
         &mut self,
         section: &mut Section<'a>,
         key: &'static str,
-        parse: impl Fn(&str) -> Result<T, Reason>,
+        parse: impl Fn(&str) -> Result<T, InvalidValue>,
     ) -> Option<Vec<T>> {
         match section.has(key) {
             true if section.is_empty_list(key) => Some(Vec::new()),
@@ -223,7 +226,7 @@ impl<'a> Reader<'a> {
         section: &mut Section<'a>,
         key: &'static str,
     ) -> BTreeMap<String, String> {
-        section.asked.insert(key);
+        section.known_keys.insert(key);
         let mut strings = BTreeMap::new();
         let Some(value) = section.table.as_ref().and_then(|table| table.get(key)) else {
             return strings;
@@ -232,7 +235,10 @@ impl<'a> Reader<'a> {
             DeValue::Table(table) => table.iter().collect(),
             other => {
                 let (line, found) = (self.line_of(value.span().start), other.type_str());
-                self.wrong(line, format!("{}: expected a table, got {found}", section.path(key)));
+                self.add_error(
+                    line,
+                    format!("{}: expected a table, got {found}", section.path(key)),
+                );
                 return strings;
             }
         };
@@ -246,7 +252,10 @@ impl<'a> Reader<'a> {
                         || text.contains('\0') =>
                 {
                     let (line, path) = (self.line_of(value.span().start), section.path(key));
-                    self.wrong(line, format!("{path}: no variable can have this name and value"));
+                    self.add_error(
+                        line,
+                        format!("{path}: no variable can have this name and value"),
+                    );
                 }
                 DeValue::String(text) => {
                     strings.insert(name.get_ref().to_string(), text.to_string());
@@ -255,7 +264,7 @@ impl<'a> Reader<'a> {
                     let (line, found) = (self.line_of(value.span().start), other.type_str());
                     let path = section.path(key);
                     let name = name.get_ref();
-                    self.wrong(line, format!("{path}.{name}: expected a string, got {found}"));
+                    self.add_error(line, format!("{path}.{name}: expected a string, got {found}"));
                 }
             }
         }
@@ -268,9 +277,9 @@ impl<'a> Reader<'a> {
         if section.skip_rest {
             return;
         }
-        let known: Vec<_> = section.asked.iter().copied().collect();
+        let known: Vec<_> = section.known_keys.iter().copied().collect();
         for (key, _) in &table {
-            if !section.asked.contains(key.get_ref().as_ref()) {
+            if !section.known_keys.contains(key.get_ref().as_ref()) {
                 let line = self.line_of(key.span().start);
                 let key = key.get_ref();
                 let place = if section.name.is_empty() {
@@ -279,12 +288,15 @@ impl<'a> Reader<'a> {
                     format!("{}.", section.name)
                 };
                 let known = known.join(", ");
-                self.wrong(line, format!("{place}{key} is unknown; the known keys are {known}"));
+                self.add_error(
+                    line,
+                    format!("{place}{key} is unknown; the known keys are {known}"),
+                );
             }
         }
     }
 
-    pub(super) fn wrong(&mut self, line: usize, reason: impl Display) {
+    pub(super) fn add_error(&mut self, line: usize, reason: impl Display) {
         self.reasons.push((line, reason.to_string()));
     }
 

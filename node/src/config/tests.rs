@@ -1,4 +1,4 @@
-use ::hsm::{Accept, PinSource};
+use ::hsm::{PinSource, TokenWeakness};
 
 use super::*;
 
@@ -83,7 +83,7 @@ fn sizes_have_units() {
 /// `humantime` parses `M` as months. Earlier releases accepted that, so it is a warning and not an
 /// error.
 #[test]
-fn minutes_that_are_months_are_read_and_warned_of() {
+fn capital_m_means_months_and_warns() {
     let months = [
         ("[api]", "idle_timeout", "api.idle_timeout"),
         ("[hsm]", "deadline", "hsm.deadline"),
@@ -124,7 +124,7 @@ fn the_cache_is_bounded() {
 }
 
 #[test]
-fn every_reason_is_told_at_once_with_its_line() {
+fn all_errors_are_reported_with_line_numbers() {
     let text = GOOD
         .replace("name = \"n1\"\nzone", "nam = \"n1\"\nzone")
         .replace("127.0.0.1:8445", "here")
@@ -146,7 +146,7 @@ fn every_reason_is_told_at_once_with_its_line() {
 }
 
 #[test]
-fn what_only_together_is_wrong() {
+fn invalid_combinations_are_rejected() {
     for (find, replace, expected) in [
         ("advertise = \"n1.example:8444\"\n", "", "`advertise` is needed"),
         ("election_max = \"1s\"", "election_max = \"100ms\"", "`election_min` must be below"),
@@ -165,7 +165,7 @@ fn what_only_together_is_wrong() {
 }
 
 #[test]
-fn what_a_token_is_accepted_with_is_named() {
+fn pkcs11_pin_and_accept_settings_are_validated() {
     let with = |text: &str| GOOD.replace("pin_file = \"/d/pin\"", text);
     let token = |text: &str| Config::parse(&with(text), Path::new("f")).unwrap().hsm.token;
     let Token::Pkcs11 { pin, accept, .. } = token("pin_file = \"/d/pin\"") else {
@@ -174,7 +174,7 @@ fn what_a_token_is_accepted_with_is_named() {
     assert_eq!((pin, accept.len()), (PinSource::File("/d/pin".into()), 0));
     let text = "protected_authentication = true\naccept = [\"kek-in-memory\"]";
     let Token::Pkcs11 { pin, accept, .. } = token(text) else { panic!("another kind") };
-    assert_eq!((pin, accept), (PinSource::Protected, [Accept::KekInMemory].into()));
+    assert_eq!((pin, accept), (PinSource::Protected, [TokenWeakness::KekInMemory].into()));
     for (text, expected) in [
         ("", "hsm.pin_file is missing"),
         ("protected_authentication = false", "hsm.pin_file is missing"),
@@ -243,8 +243,8 @@ fn proxies_are_trusted_by_their_networks() {
 fn access_has_defaults_and_a_table_for_kubernetes() {
     let access =
         |text: &str| Config::parse(&format!("{GOOD}{text}"), Path::new("f")).unwrap().access;
-    assert_eq!(access("").options, access_service::Options::default());
-    assert_eq!(access("").failures_max, gateway::Options::default().failures_max);
+    assert_eq!(access("").options, access_service::AccessOptions::default());
+    assert_eq!(access("").failures_max, gateway::GatewayOptions::default().failures_max);
     let closed = access("[access]\nhosts = []\nfailures_max = 0\n");
     assert_eq!((closed.options.hosts.0, closed.failures_max), (Some(Vec::new()), 0));
     let table = |url: &str| format!("[access.kubernetes]\nurl = \"{url}\"\ntoken_file = \"/t\"\n");
@@ -267,7 +267,7 @@ fn access_has_defaults_and_a_table_for_kubernetes() {
 }
 
 #[test]
-fn a_cluster_founds_itself_within_unless_it_is_told() {
+fn bootstrap_minting_defaults_to_within() {
     let with = |key: &str| {
         format!(
             "{GOOD}[bootstrap]\nexpect = [\"n1\"]\npeers = [\"n1:1\"]\nsecret_file = \"/s\"\n{key}"

@@ -9,21 +9,21 @@ use super::home;
 
 /// The reason why a value is invalid, such as `must be ...`. It is printed after the key's name.
 #[derive(Debug, PartialEq)]
-pub(super) struct Reason(String);
+pub(super) struct InvalidValue(String);
 
-impl<T: Into<String>> From<T> for Reason {
+impl<T: Into<String>> From<T> for InvalidValue {
     fn from(text: T) -> Self {
         Self(text.into())
     }
 }
 
-impl fmt::Display for Reason {
+impl fmt::Display for InvalidValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }
 }
 
-pub(super) fn word(text: &str) -> Result<String, Reason> {
+pub(super) fn word(text: &str) -> Result<String, InvalidValue> {
     let plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if (1..=63).contains(&text.len()) && text.chars().all(plain) {
         Ok(text.to_owned())
@@ -32,18 +32,18 @@ pub(super) fn word(text: &str) -> Result<String, Reason> {
     }
 }
 
-pub(super) fn path(text: &str) -> Result<PathBuf, Reason> {
+pub(super) fn path(text: &str) -> Result<PathBuf, InvalidValue> {
     if text.is_empty() {
         return Err("must not be empty".into());
     }
     home::expand(text, std::env::var_os("HOME")).map_err(|why| why.to_string().into())
 }
 
-pub(super) fn address(text: &str) -> Result<SocketAddr, Reason> {
+pub(super) fn address(text: &str) -> Result<SocketAddr, InvalidValue> {
     text.parse().map_err(|_| "must be an IP address and a port, such as 127.0.0.1:8443".into())
 }
 
-pub(super) fn host_and_port(text: &str) -> Result<String, Reason> {
+pub(super) fn host_and_port(text: &str) -> Result<String, InvalidValue> {
     let port = text.rsplit_once(':').filter(|(host, _)| !host.is_empty());
     match port.map(|(_, port)| port.parse::<u16>()) {
         Some(Ok(1..)) => Ok(text.to_owned()),
@@ -52,24 +52,24 @@ pub(super) fn host_and_port(text: &str) -> Result<String, Reason> {
 }
 
 /// Parses an entry in the allowlist of hosts that the node may connect to.
-pub(super) fn allowed_host(text: &str) -> Result<(String, Option<u16>), Reason> {
-    outbound::Hosts::entry(text).ok_or("must be a host, with a port or without".into())
+pub(super) fn allowed_host(text: &str) -> Result<(String, Option<u16>), InvalidValue> {
+    outbound::AllowedHosts::parse_entry(text).ok_or("must be a host, with a port or without".into())
 }
 
 /// Parses a member's name and new address, such as `kms-2=10.0.0.2:8444`.
-pub(super) fn name_and_address(text: &str) -> Result<(String, String), Reason> {
+pub(super) fn name_and_address(text: &str) -> Result<(String, String), InvalidValue> {
     let (name, address) =
         text.split_once('=').ok_or("must be a name and an address, such as kms-2=10.0.0.2:8444")?;
     Ok((word(name)?, host_and_port(address)?))
 }
 
 /// Parses a DNS name or IP address for use in a certificate.
-pub(super) fn host_name(text: &str) -> Result<String, Reason> {
+pub(super) fn host_name(text: &str) -> Result<String, InvalidValue> {
     model_types::host::canonical(text)
         .map_err(|_| "must be a DNS name or an IP address, such as kms.example".into())
 }
 
-pub(super) fn duration(text: &str) -> Result<Duration, Reason> {
+pub(super) fn duration(text: &str) -> Result<Duration, InvalidValue> {
     match humantime::parse_duration(text) {
         Ok(Duration::ZERO) => Err("must be greater than zero".into()),
         Ok(duration) => Ok(duration),

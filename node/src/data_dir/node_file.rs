@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use model::Member;
 use model_types::{ClusterId, Lineage, NodeId};
 use serde::{Deserialize, Serialize};
-use trust::{Operators, Pinned, Statement};
+use trust::{MemberStatement, Operators, TrustRoot};
 
 use super::error::DataDirError;
 
@@ -23,11 +23,11 @@ const FORMAT: u32 = 1;
 
 /// This node's cluster membership, as stored in `node.json`.
 #[derive(Clone, Debug)]
-pub(crate) struct Local {
+pub(crate) struct LocalMembership {
     pub(crate) node: NodeId,
     pub(crate) name: String,
     pub(crate) cluster: ClusterId,
-    pub(crate) pinned: Pinned,
+    pub(crate) pinned: TrustRoot,
     /// The members to contact when the replicated state is unavailable: initially those that
     /// admitted this node, later all members.
     pub(crate) seeds: Vec<Member>,
@@ -37,7 +37,7 @@ pub(crate) struct Local {
 
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct Document {
+struct NodeFile {
     format: u32,
     node_id: u64,
     name: String,
@@ -59,7 +59,7 @@ struct Document {
 }
 
 #[derive(Deserialize)]
-struct Versioned {
+struct FormatHeader {
     format: u32,
 }
 
@@ -74,12 +74,12 @@ fn replica_name(name: Option<String>) -> Option<String> {
     (name.starts_with(REPLICA) && !name.contains(['/', '\0'])).then_some(name)
 }
 
-impl Local {
+impl LocalMembership {
     /// Returns whether `identity` is the HSM key that the operators approved for this node. If its
     /// approval is not stored locally, returns `true` and leaves the check to the peers.
-    pub(crate) fn is_of(&self, identity: &[u8]) -> bool {
+    pub(crate) fn matches_identity(&self, identity: &[u8]) -> bool {
         let own = self.seeds.iter().find(|seed| seed.node == self.node);
-        own.and_then(|own| trust::decode::<Statement>(&own.statement).ok())
+        own.and_then(|own| trust::decode::<MemberStatement>(&own.statement).ok())
             .is_none_or(|statement| statement.identity == identity)
     }
 
@@ -92,13 +92,13 @@ impl Local {
             Err(source) => return Err(DataDirError::Io { path, source }),
         };
         // Check the format version first, because a newer format may have other fields.
-        if let Ok(Versioned { format }) = serde_json::from_slice(&text)
+        if let Ok(FormatHeader { format }) = serde_json::from_slice(&text)
             && format > FORMAT
         {
             let why = format!("it has format {format}, this program reads format {FORMAT}");
             return Err(DataDirError::Unreadable { path, why });
         }
-        let document: Document = serde_json::from_slice(&text)
+        let document: NodeFile = serde_json::from_slice(&text)
             .map_err(|why| DataDirError::Unreadable { path: path.clone(), why: why.to_string() })?;
         if document.name != name {
             let expected = name.to_owned();
@@ -133,9 +133,9 @@ impl Local {
         write().map_err(|source| DataDirError::Io { path: path.clone(), source })
     }
 
-    fn to_document(&self) -> Document {
-        let Pinned { lineage, operators, number, vouched } = &self.pinned;
-        Document {
+    fn to_document(&self) -> NodeFile {
+        let TrustRoot { lineage, operators, number, vouched } = &self.pinned;
+        NodeFile {
             format: FORMAT,
             node_id: self.node.0,
             name: self.name.clone(),
@@ -150,7 +150,7 @@ impl Local {
         }
     }
 
-    fn from_document(document: Document) -> Option<Self> {
+    fn from_document(document: NodeFile) -> Option<Self> {
         if document.format != FORMAT {
             return None;
         }
@@ -166,7 +166,7 @@ impl Local {
             node: NodeId(document.node_id),
             name: document.name,
             cluster: ClusterId::parse(&document.cluster_id)?,
-            pinned: Pinned {
+            pinned: TrustRoot {
                 lineage: Lineage::parse(&document.lineage_id)?,
                 operators: Operators { keys: keys?, threshold: document.threshold },
                 number: document.operators_number,

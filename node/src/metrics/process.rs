@@ -39,12 +39,12 @@ struct Stat {
 /// Updates the process metrics on each scrape, skipping any that cannot be read.
 pub(super) fn measure() {
     // Serialize updates, because the CPU counter is advanced relative to its previous value.
-    static TURN: Mutex<()> = Mutex::new(());
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+    static UPDATE_LOCK: Mutex<()> = Mutex::new(());
+    let _guard = UPDATE_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
     #[expect(clippy::cast_precision_loss, reason = "hundredths of seconds")]
     let seconds = |ticks: u64| ticks as f64 / clock_ticks_per_second() as f64;
     if let Some(stat) = read("/proc/self/stat").as_deref().and_then(parse) {
-        CPU_SECONDS.reach(seconds(stat.cpu_ticks));
+        CPU_SECONDS.advance_to(seconds(stat.cpu_ticks));
         THREADS.set(stat.threads);
         VIRTUAL_MEMORY.set(stat.virtual_bytes);
         RESIDENT_MEMORY.set(stat.resident_pages * page_size() as u64);

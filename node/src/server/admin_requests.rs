@@ -1,7 +1,9 @@
 //! Handles admin socket requests once the node is a member: drain, HSM replacement, operator
 //! takeover after an automatic bootstrap, and access recovery.
 
-use cluster_service::{ClusterServices, Introduction, Signed, Stewardship, Unsigned};
+use cluster_service::{
+    ClusterServices, ConnectionInfo, TakeoverSignatures, TakeoverStatements, TakeoverStatus,
+};
 use gateway::{Dispatcher, Services};
 use hsm::Slot;
 use raft_store::Replica;
@@ -9,100 +11,117 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::recovery;
 use crate::admin::base64::{decoded, encoded, operators, signatures};
-use crate::admin::{Ask, BELONGS, Claim, Claimed, Founding, Leave, Refused, Takeover, ToSign};
+use crate::admin::{
+    ALREADY_MEMBER, AdminError, AdminRequest, BootstrapResponse, ClaimRequest, ClaimResponse,
+    DrainResponse, Takeover, ToSign,
+};
 
 /// Serves admin requests. Returns only when `join --replace` is requested and the HSM is indeed
 /// unhealthy.
-pub(super) async fn answer(
-    mut asked: mpsc::Receiver<Ask>,
+pub(super) async fn handle_requests(
+    mut requests: mpsc::Receiver<AdminRequest>,
     slot: &Slot,
     replica: &Replica,
     cluster: &ClusterServices,
     dispatcher: &Dispatcher<Services>,
 ) {
-    while let Some(ask) = asked.recv().await {
-        match ask {
-            Ask::Join(join, answer) if join.replace && !slot.health().borrow().is_healthy() => {
-                let _ = answer.send(Ok(()));
+    while let Some(request) = requests.recv().await {
+        match request {
+            AdminRequest::Join(join, reply)
+                if join.replace && !slot.health().borrow().is_healthy() =>
+            {
+                let _ = reply.send(Ok(()));
                 return;
             }
-            Ask::RetryPin(answer) => retry_pin(slot, answer),
-            Ask::EndDoubt(answer) => {
-                let ended = replica.end_doubt().await.map(|by| by.map(|by| by.0));
-                let _ = answer.send(ended.map_err(Refused::from));
+            AdminRequest::RetryPin(reply) => retry_pin(slot, reply),
+            AdminRequest::Unfence(reply) => {
+                let ended = replica.lift_fence().await.map(|by| by.map(|by| by.0));
+                let _ = reply.send(ended.map_err(AdminError::from));
             }
-            Ask::Leave(answer) => {
+            AdminRequest::Leave(reply) => {
                 let cluster = cluster.clone();
                 tokio::spawn(async move {
-                    let told = cluster.leaving.leave().await;
-                    let why = told.err().map(|waits| waits.why.unwrap_or_default());
-                    let _ = answer.send(Ok(Leave { may_go: why.is_none(), why }));
+                    let result = cluster.drain.request_drain().await;
+                    let why = result.err().map(|waits| waits.why.unwrap_or_default());
+                    let _ = reply.send(Ok(DrainResponse { may_go: why.is_none(), why }));
                 });
             }
-            Ask::Claim(claim, answer) => {
+            AdminRequest::Claim(claim, reply) => {
                 let cluster = cluster.clone();
                 tokio::spawn(async move {
-                    let _ = answer.send(claimed(&cluster, claim).await);
+                    let _ = reply.send(handle_claim(&cluster, claim).await);
                 });
             }
-            Ask::NextRecovery(answer) => {
+            AdminRequest::NextRecovery(reply) => {
                 let dispatcher = dispatcher.clone();
                 tokio::spawn(async move {
-                    let _ = answer.send(recovery::next(&dispatcher).await);
+                    let _ = reply.send(recovery::next(&dispatcher).await);
                 });
             }
-            Ask::RecoverAccess(signed, answer) => {
+            AdminRequest::RecoverAccess(signed, reply) => {
                 let dispatcher = dispatcher.clone();
                 tokio::spawn(async move {
-                    let _ = answer.send(recovery::recover(&dispatcher, signed).await);
+                    let _ = reply.send(recovery::recover(&dispatcher, signed).await);
                 });
             }
-            ask @ Ask::Join(..) if ask.replaces() => {
-                ask.refuse(
+            request @ AdminRequest::Join(..) if request.replaces() => {
+                request.reject(
                     "this node is a member, and its slot works: there is nothing to replace",
                 );
             }
-            ask @ (Ask::Prepare(_) | Ask::Found(..) | Ask::Join(..)) => ask.refuse(BELONGS),
+            request @ (AdminRequest::Prepare(_)
+            | AdminRequest::Bootstrap(..)
+            | AdminRequest::Join(..)) => request.reject(ALREADY_MEMBER),
         }
     }
     std::future::pending::<()>().await;
 }
 
 /// Retries the HSM login with the previously rejected PIN, in the background.
-pub(super) fn retry_pin(slot: &Slot, answer: oneshot::Sender<Result<(), Refused>>) {
+pub(super) fn retry_pin(slot: &Slot, reply: oneshot::Sender<Result<(), AdminError>>) {
     let slot = slot.clone();
     tokio::spawn(async move {
-        let _ = answer.send(slot.retry_pin().await.map_err(Refused::from));
+        let _ = reply.send(slot.retry_pin().await.map_err(AdminError::from));
     });
 }
 
-async fn claimed(cluster: &ClusterServices, claim: Claim) -> Result<Claimed, Refused> {
+async fn handle_claim(
+    cluster: &ClusterServices,
+    claim: ClaimRequest,
+) -> Result<ClaimResponse, AdminError> {
     let takeover = &cluster.takeover;
     match claim {
-        Claim::Look => match takeover.stewardship().await? {
-            Some(Stewardship { made, admits, missing, .. }) => {
-                Ok(Claimed::Stewardship { made, admits, missing })
+        ClaimRequest::Look => match takeover.status().await? {
+            Some(TakeoverStatus { has_derived_operator: made, admits, missing, .. }) => {
+                Ok(ClaimResponse::Stewardship { made, admits, missing })
             }
-            None => Err(Refused::new(BELONGS)),
+            None => Err(AdminError::new(ALREADY_MEMBER)),
         },
-        Claim::Prepare { operators: keys, threshold, renew_grant } => {
+        ClaimRequest::Prepare { operators: keys, threshold, renew_grant } => {
             let after = operators(&keys, threshold)?;
-            let Unsigned { operators, grant } = takeover.prepare(after, renew_grant).await?;
+            let TakeoverStatements { operators, grant } =
+                takeover.prepare(after, renew_grant).await?;
             let (operators, grant) = (operators.map(encoded), grant.map(encoded));
-            Ok(Claimed::ToSign(ToSign { operators, grant }))
+            Ok(ClaimResponse::ToSign(ToSign { operators, grant }))
         }
-        Claim::TakeOver(Takeover { to_sign, operators, grant }) => {
+        ClaimRequest::TakeOver(Takeover { to_sign, operators, grant }) => {
             let bytes = |text: Option<String>| text.as_deref().map(decoded).transpose();
-            let unsigned =
-                Unsigned { operators: bytes(to_sign.operators)?, grant: bytes(to_sign.grant)? };
-            let signed = Signed { operators: signatures(&operators)?, grant: signatures(&grant)? };
+            let unsigned = TakeoverStatements {
+                operators: bytes(to_sign.operators)?,
+                grant: bytes(to_sign.grant)?,
+            };
+            let signed = TakeoverSignatures {
+                operators: signatures(&operators)?,
+                grant: signatures(&grant)?,
+            };
             takeover.take_over(unsigned, &signed).await?;
-            Ok(Claimed::Done)
+            Ok(ClaimResponse::Done)
         }
-        Claim::FirstToken => {
+        ClaimRequest::FirstToken => {
             let token = takeover.first_token().await?;
-            let Introduction { node, cluster, lineage, ca, addresses } = takeover.introduction()?;
-            Ok(Claimed::Founding(Founding {
+            let ConnectionInfo { node, cluster, lineage, ca, addresses } =
+                takeover.connection_info()?;
+            Ok(ClaimResponse::Founding(BootstrapResponse {
                 node_id: node.0,
                 cluster_id: cluster.to_string(),
                 lineage_id: lineage.to_string(),

@@ -19,15 +19,16 @@ use transport::BoxFuture;
 const HEAD_BYTES_MAX: u64 = 4096;
 
 #[derive(Debug)]
-pub(super) struct OverHttps;
+pub(super) struct HttpsProbe;
 
-impl cluster_service::ApiProbe for OverHttps {
+impl cluster_service::ApiProbe for HttpsProbe {
     fn node_at<'a>(&'a self, host: &'a str, port: u16) -> BoxFuture<'a, Option<NodeId>> {
         Box::pin(async move {
             let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));
             let config = config.with_safe_default_protocol_versions().ok()?.dangerous();
-            let config =
-                config.with_custom_certificate_verifier(Arc::new(Unchecked)).with_no_client_auth();
+            let config = config
+                .with_custom_certificate_verifier(Arc::new(NoVerification))
+                .with_no_client_auth();
             let name = ServerName::try_from(host.to_owned()).ok()?;
             let stream = TcpStream::connect((host, port)).await.ok()?;
             let mut stream =
@@ -50,9 +51,9 @@ impl cluster_service::ApiProbe for OverHttps {
 }
 
 #[derive(Debug)]
-struct Unchecked;
+struct NoVerification;
 
-impl ServerCertVerifier for Unchecked {
+impl ServerCertVerifier for NoVerification {
     fn verify_server_cert(
         &self,
         _: &CertificateDer<'_>,

@@ -4,76 +4,78 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use access_service::Access;
-use audit_service::Ledger;
+use access_service::AccessService;
+use audit_service::AuditService;
 use axum::Router;
-use cluster_service::{ClusterServices, Founded, Naming, Roster, SlotIdentity};
+use cluster_service::{BootstrapPlan, CertificateNaming, ClusterServices, Roster, SlotIdentity};
 use gateway::{Dispatcher, Gateway, Services};
-use key_service::Keys;
+use key_service::KeyService;
 use pipeline::{NodeInfo, Pipeline};
-use raft_store::{Recovered, Replica};
+use raft_store::{RecoveredReplica, Replica};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 use transport::Peers;
-use trust::Pinned;
+use trust::TrustRoot;
 use wrapping::Unwrapper;
 
-use super::api_probe::OverHttps;
-use super::failure::Failure;
-use super::listeners::Serving;
-use super::node::{Begin, Node};
-use super::peer_router::{ToLeader, WireService};
-use crate::admin::{Founding, Stage};
-use crate::data_dir::{Local, REPLICA};
+use super::api_probe::HttpsProbe;
+use super::failure::ServerError;
+use super::listeners::ListenerTask;
+use super::node::{NodeContext, StartMode};
+use super::peer_router::{PeerForwarder, PeerRouter};
+use crate::admin::{BootstrapResponse, LifecycleState};
+use crate::data_dir::{LocalMembership, REPLICA};
 
 /// The time limit for committing a new cluster's first log entry.
-const FOUND: Duration = Duration::from_secs(30);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An assembled cluster member, which serves its peers but not yet API clients.
-pub(super) struct Member {
-    pub(super) local: Local,
+pub(super) struct AssembledNode {
+    pub(super) local: LocalMembership,
     pub(super) roster: Arc<Roster>,
     pub(super) replica: Replica,
-    pub(super) keys: Keys,
-    pub(super) access: Access,
-    pub(super) ledger: Ledger,
+    pub(super) keys: KeyService,
+    pub(super) access: AccessService,
+    pub(super) audit: AuditService,
     pub(super) cluster: ClusterServices,
     pub(super) gateway: Gateway<Services>,
     pub(super) router: Router,
-    pub(super) wire: Serving,
+    pub(super) peer_listener: ListenerTask,
 }
 
 pub(super) async fn assemble(
-    node: &Node,
-    begin: Begin,
+    node: &NodeContext,
+    begin: StartMode,
     listener: TcpListener,
-) -> Result<Member, Failure> {
+) -> Result<AssembledNode, ServerError> {
     let local = local(&begin, node);
     let (phase, node_id) = ("recovering", Some(local.node.0));
-    node.stage.send_replace(Stage { phase, node_id, ..Stage::default() });
+    node.stage.send_replace(LifecycleState { phase, node_id, ..LifecycleState::default() });
 
     let roster = Roster::new(local.node, local.pinned.clone(), local.seeds.clone());
-    let roster = Arc::new(roster.with_moved(node.config.moved.clone()));
+    let roster = Arc::new(roster.with_address_overrides(node.config.moved.clone()));
     let identity = SlotIdentity::new(node.slot.clone(), node.keys.identity_spki.clone());
-    let identity = identity.of_member(roster.clone());
+    let identity = identity.with_delegates(roster.clone());
     let peers = Peers::new(Arc::new(identity), roster.clone(), node.budget.peers())?;
-    let service = Arc::new(WireService::default());
+    let service = Arc::new(PeerRouter::default());
 
     let config = replica_config(node, &local);
     let recovered = match &begin {
-        Begin::Resume(_) => Recovered::open(config, peers.clone(), roster.clone()).await?,
-        Begin::Found { .. } | Begin::Join { .. } => {
-            Recovered::create(config, peers.clone(), roster.clone()).await?
+        StartMode::Resume(_) => {
+            RecoveredReplica::open(config, peers.clone(), roster.clone()).await?
+        }
+        StartMode::Bootstrap { .. } | StartMode::Join { .. } => {
+            RecoveredReplica::create(config, peers.clone(), roster.clone()).await?
         }
     };
     // Persist the membership before taking part in Raft, so that after a crash the node restarts as
     // this member.
-    if let Begin::Join { before, .. } = &begin {
+    if let StartMode::Join { before, .. } = &begin {
         match before {
             None => node.dir.write(&local)?,
             Some(before) => {
-                let kept = node.dir.succeed(before, &local)?;
+                let kept = node.dir.replace_member(before, &local)?;
                 let (was, kept) = (before.node, kept.display());
                 info!(%was, %kept, "moved the replaced member's data aside");
             }
@@ -82,24 +84,36 @@ pub(super) async fn assemble(
     }
     roster.attach(recovered.state());
     // Serve peers before starting the replica, because nodes that start together query each other.
-    let wire = answer_members(&recovered, listener, peers.clone(), Arc::clone(&service))?;
+    let wire = serve_peers(&recovered, listener, peers.clone(), Arc::clone(&service))?;
     let (replica, report) = recovered.start().await?;
     info!(?report, "the replica takes part");
 
-    if let Begin::Found { founded, minting, answer } = begin {
+    if let StartMode::Bootstrap { founded, minting, answer: reply } = begin {
         let format = node.config.format_max;
-        cluster_service::start(&node.seams, &replica, &founded, format, minting, FOUND).await?;
+        cluster_service::start(
+            &node.environment,
+            &replica,
+            &founded,
+            format,
+            minting,
+            BOOTSTRAP_TIMEOUT,
+        )
+        .await?;
         node.dir.write(&local)?;
         node.dir.finish()?;
-        if let Some(answer) = answer {
-            let _ = answer.send(Ok(founding(&founded)));
+        if let Some(reply) = reply {
+            let _ = reply.send(Ok(bootstrap_response(&founded)));
         }
     }
 
-    let pipeline =
-        Pipeline::new(replica.clone(), info(node, &local), roster.lineage(), node.seams.clone());
+    let pipeline = Pipeline::new(
+        replica.clone(),
+        info(node, &local),
+        roster.lineage(),
+        node.environment.clone(),
+    );
     let unwrapper = Unwrapper::new(node.slot.clone());
-    let keys = Keys::new(
+    let keys = KeyService::new(
         pipeline.local.clone(),
         pipeline.requests.clone(),
         pipeline.operations.clone(),
@@ -108,7 +122,7 @@ pub(super) async fn assemble(
         node.config.cache,
     );
     let pins = Arc::clone(&roster);
-    let members = audit_service::Members {
+    let members = audit_service::AuditPeers {
         peers: peers.clone(),
         addresses: roster.clone(),
         operators: Arc::new(move || pins.pinned()),
@@ -121,10 +135,10 @@ pub(super) async fn assemble(
         recorder: pipeline.recorder.clone(),
         replica: replica.clone(),
     };
-    let ledger = Ledger::new(handles, unwrapper.clone(), members, options);
+    let audit = AuditService::new(handles, unwrapper.clone(), members, options);
     let pins = Arc::clone(&roster);
-    let operators = Arc::new(move || Pinned::clone(&pins.pinned()));
-    let access = Access::new(
+    let operators = Arc::new(move || TrustRoot::clone(&pins.pinned()));
+    let access = AccessService::new(
         pipeline.local.clone(),
         pipeline.requests.clone(),
         pipeline.system.clone(),
@@ -142,41 +156,55 @@ pub(super) async fn assemble(
         peers.clone(),
         roster.clone(),
         node.warnings.clone(),
-        Naming { configured: node.config.api_names.clone(), probe: Arc::new(OverHttps) },
+        CertificateNaming {
+            configured: node.config.api_names.clone(),
+            probe: Arc::new(HttpsProbe),
+        },
     );
-    match node.installation() {
-        Ok(Some(installation)) => cluster.unattended.belongs_to(installation),
+    match node.auto_bootstrap() {
+        Ok(Some(installation)) => cluster.auto_admission.configure(installation),
         Ok(None) => {}
         // Unreadable bootstrap files do not prevent an existing member from serving.
         Err(error) => warn!(%error, "this node cannot admit expected members automatically"),
     }
-    let forwarder = ToLeader { peers, addresses: roster.clone() };
+    let forwarder = PeerForwarder { peers, addresses: roster.clone() };
     let services =
-        Services::new(&pipeline, keys.clone(), access.clone(), cluster.clone(), ledger.clone());
-    let options = gateway::Options {
+        Services::new(&pipeline, keys.clone(), access.clone(), cluster.clone(), audit.clone());
+    let options = gateway::GatewayOptions {
         stale_max: node.config.api_stale_max,
         failures_max: node.config.access.failures_max,
-        ..gateway::Options::default()
+        ..gateway::GatewayOptions::default()
     };
     let gateway = Gateway::new(Dispatcher::new(services.clone(), Arc::new(forwarder), options));
     let router = api::router(gateway.clone());
     service.serve_all(
         pipeline.local,
-        cluster.answering.clone(),
-        ledger.clone(),
+        cluster.peer_handler.clone(),
+        audit.clone(),
         services,
         router.clone(),
     );
-    Ok(Member { local, roster, replica, keys, access, ledger, cluster, gateway, router, wire })
+    Ok(AssembledNode {
+        local,
+        roster,
+        replica,
+        keys,
+        access,
+        audit,
+        cluster,
+        gateway,
+        router,
+        peer_listener: wire,
+    })
 }
 
 /// Serves peer connections on Raft's own runtime, so that API load cannot delay heartbeats.
-fn answer_members(
-    recovered: &Recovered,
+fn serve_peers(
+    recovered: &RecoveredReplica,
     listener: TcpListener,
     peers: Peers,
-    service: Arc<WireService>,
-) -> std::io::Result<Serving> {
+    service: Arc<PeerRouter>,
+) -> std::io::Result<ListenerTask> {
     service.serve_raft(recovered.handler());
     let (stop, listener) = (CancellationToken::new(), listener.into_std()?);
     let stopped = stop.clone();
@@ -186,14 +214,14 @@ fn answer_members(
             Err(error) => error!(%error, "the peer listener is closed"),
         }
     });
-    Ok(Serving { stop, task })
+    Ok(ListenerTask { stop, task })
 }
 
-fn local(begin: &Begin, node: &Node) -> Local {
+fn local(begin: &StartMode, node: &NodeContext) -> LocalMembership {
     let name = node.config.name.clone();
     match begin {
-        Begin::Resume(local) => local.clone(),
-        Begin::Found { founded, .. } => Local {
+        StartMode::Resume(local) => local.clone(),
+        StartMode::Bootstrap { founded, .. } => LocalMembership {
             node: founded.member.node,
             name,
             cluster: founded.cluster,
@@ -201,7 +229,7 @@ fn local(begin: &Begin, node: &Node) -> Local {
             seeds: vec![founded.member.clone()],
             replica: REPLICA.into(),
         },
-        Begin::Join { admitted, .. } => Local {
+        StartMode::Join { admitted, .. } => LocalMembership {
             node: admitted.node,
             name,
             cluster: admitted.cluster,
@@ -212,7 +240,7 @@ fn local(begin: &Begin, node: &Node) -> Local {
     }
 }
 
-fn info(node: &Node, local: &Local) -> NodeInfo {
+fn info(node: &NodeContext, local: &LocalMembership) -> NodeInfo {
     NodeInfo {
         id: local.node,
         name: local.name.clone(),
@@ -225,7 +253,7 @@ fn info(node: &Node, local: &Local) -> NodeInfo {
     }
 }
 
-fn replica_config(node: &Node, local: &Local) -> raft_store::Config {
+fn replica_config(node: &NodeContext, local: &LocalMembership) -> raft_store::Config {
     let path = node.dir.replica(local);
     raft_store::Config {
         heartbeat: node.config.raft.heartbeat,
@@ -240,8 +268,8 @@ fn replica_config(node: &Node, local: &Local) -> raft_store::Config {
 }
 
 /// Builds the response to `init` after a successful bootstrap.
-fn founding(founded: &Founded) -> Founding {
-    Founding {
+fn bootstrap_response(founded: &BootstrapPlan) -> BootstrapResponse {
+    BootstrapResponse {
         node_id: founded.member.node.0,
         cluster_id: founded.cluster.to_string(),
         lineage_id: founded.pinned.lineage.to_string(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster_service::{Candidate, Installation, Step, Volume};
+use cluster_service::{AutoBootstrap, BootstrapStep, GreetingServer, VolumeState};
 use model_types::{LongWait, Minting};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -11,49 +11,52 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use super::bootstrap_files;
-use super::failure::Failure;
+use super::failure::ServerError;
 use super::joining::join;
-use super::listeners::second_handle;
-use super::node::{Begin, Node};
-use crate::admin::{Join, REPLACEABLE};
+use super::listeners::duplicate_listener;
+use super::node::{NodeContext, StartMode};
+use crate::admin::{AWAITING_REPLACEMENT, Join};
 
 /// How often to poll the other expected members.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The delay after a failed bootstrap. It is long because each attempt creates keys in the HSM.
-const AGAIN: LongWait = LongWait::from_secs(10);
+const RETRY_DELAY: LongWait = LongWait::from_secs(10);
 /// How long to try joining one cluster before polling the expected members again.
-const JOIN: Duration = Duration::from_secs(30);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Bootstraps or joins a cluster automatically. Never completes without a `[bootstrap]` section.
-pub(super) async fn by_itself(node: &Node, peers_listener: &TcpListener) -> Begin {
+pub(super) async fn bootstrap_or_join(
+    node: &NodeContext,
+    peers_listener: &TcpListener,
+) -> StartMode {
     loop {
-        let begun = match node.installation() {
-            Ok(Some(installation)) => look_around(node, installation, peers_listener).await,
+        let begun = match node.auto_bootstrap() {
+            Ok(Some(installation)) => discover_cluster(node, installation, peers_listener).await,
             Ok(None) => std::future::pending().await,
             Err(why) => Err(why.into()),
         };
         match begun {
             Ok(begin) => return begin,
             // Keep retrying: a Kubernetes Secret may be created after the pod starts.
-            Err(why) => waits(node, why.to_string(), false),
+            Err(why) => report_waiting(node, why.to_string(), false),
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Polls the expected members until this node bootstraps a cluster or is admitted, and responds to
 /// their polls meanwhile.
-async fn look_around(
-    node: &Node,
-    installation: Arc<Installation>,
+async fn discover_cluster(
+    node: &NodeContext,
+    installation: Arc<AutoBootstrap>,
     peers_listener: &TcpListener,
-) -> Result<Begin, Failure> {
+) -> Result<StartMode, ServerError> {
     let returning = is_returning(node);
     let spki = node.keys.identity_spki.clone();
-    let peers = cluster_service::stranger(&node.slot, &node.keys, node.budget.peers())?;
+    let peers = cluster_service::non_member_transport(&node.slot, &node.keys, node.budget.peers())?;
     let name = node.config.name.clone();
-    let candidate = Candidate::new(name, Arc::clone(&installation), spki.clone(), returning);
-    let listener = second_handle(peers_listener)?;
+    let candidate = GreetingServer::new(name, Arc::clone(&installation), spki.clone(), returning);
+    let listener = duplicate_listener(peers_listener)?;
     let stop = CancellationToken::new();
     // Stop the peer listener when this future completes or is dropped.
     let _stops = stop.clone().drop_guard();
@@ -61,66 +64,73 @@ async fn look_around(
         let (peers, stop) = (peers.clone(), stop.clone());
         async move { peers.serve(listener, Arc::new(candidate), stop).await }
     });
-    let volume = if returning { Volume::Returning } else { Volume::Empty };
+    let volume = if returning { VolumeState::Returning } else { VolumeState::Empty };
     let begin = loop {
-        if !node.installation()?.is_some_and(|fresh| fresh.is_as(&installation)) {
-            return Err(Failure::OtherInstallation);
+        if !node.auto_bootstrap()?.is_some_and(|fresh| fresh.has_same_config(&installation)) {
+            return Err(ServerError::BootstrapFilesChanged);
         }
         let name = &node.config.name;
-        match cluster_service::next(&peers, &spki, &installation, name, volume).await {
-            Step::Found => match found(node, &installation).await {
+        match cluster_service::next_bootstrap_step(&peers, &spki, &installation, name, volume).await
+        {
+            BootstrapStep::Bootstrap => match bootstrap(node, &installation).await {
                 Ok(begin) => break begin,
                 Err(why) => {
-                    waits(node, why.to_string(), false);
-                    tokio::time::sleep(AGAIN.duration()).await;
+                    report_waiting(node, why.to_string(), false);
+                    tokio::time::sleep(RETRY_DELAY.duration()).await;
                 }
             },
-            Step::Join { token, addresses } => {
-                node.show("joining", None);
-                node.dir.begin()?;
+            BootstrapStep::Join { token, addresses } => {
+                node.set_phase("joining", None);
+                node.dir.mark_unfinished()?;
                 let wanted = Join { token: token.to_string(), addresses, replace: true };
-                if let Some(begin) = join(node, &wanted, Instant::now() + JOIN).await {
+                if let Some(begin) = join(node, &wanted, Instant::now() + JOIN_TIMEOUT).await {
                     break begin;
                 }
             }
-            Step::Wait { why, elsewhere } => waits(node, why, elsewhere),
+            BootstrapStep::Wait { why, cluster_exists: elsewhere } => {
+                report_waiting(node, why, elsewhere)
+            }
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     };
     stop.cancel();
     let _ = serving.await;
     Ok(begin)
 }
 
-async fn found(node: &Node, installation: &Installation) -> Result<Begin, Failure> {
+async fn bootstrap(
+    node: &NodeContext,
+    installation: &AutoBootstrap,
+) -> Result<StartMode, ServerError> {
     let file = node.config.bootstrap.as_ref().and_then(|it| it.token_file.as_ref());
     // Check that the token file is writable first, because every retry would create more keys in
     // the HSM.
     if let Some(file) = file {
-        bootstrap_files::hand_out("", file)?;
+        bootstrap_files::write_token("", file)?;
     }
     let founded =
-        cluster_service::found_unattended(&node.slot, &node.newcomer(false), installation).await?;
-    node.dir.begin()?;
+        cluster_service::plan_auto_bootstrap(&node.slot, &node.newcomer(false), installation)
+            .await?;
+    node.dir.mark_unfinished()?;
     if let Some(file) = file {
-        bootstrap_files::hand_out(&founded.token, file)?;
+        bootstrap_files::write_token(&founded.token, file)?;
     }
     info!(cluster = %founded.cluster, "every expected member is empty: this node founds the cluster");
     let minting = node.config.bootstrap.as_ref().map_or(Minting::Within, |it| it.minting);
-    Ok(Begin::Found { founded: Box::new(founded), minting, answer: None })
+    Ok(StartMode::Bootstrap { founded: Box::new(founded), minting, answer: None })
 }
 
 /// Returns whether this node's volume has ever belonged to a cluster.
-fn is_returning(node: &Node) -> bool {
-    node.lost.is_some() || node.dir.belonged()
+fn is_returning(node: &NodeContext) -> bool {
+    node.lost.is_some() || node.dir.was_ever_member()
 }
 
-fn waits(node: &Node, why: String, elsewhere: bool) {
-    let told = node.stage.borrow().note.as_ref() != Some(&why);
-    if told {
+fn report_waiting(node: &NodeContext, why: String, elsewhere: bool) {
+    let is_new = node.stage.borrow().note.as_ref() != Some(&why);
+    if is_new {
         if elsewhere { warn!(why, "this node waits") } else { info!(why, "this node waits") }
     }
-    let phase = if node.lost.is_some() { REPLACEABLE } else { "uninitialised" };
+    let phase = if node.lost.is_some() { AWAITING_REPLACEMENT } else { "uninitialised" };
     node.stage.send_modify(|stage| {
         // A former member must hold up a rolling deployment until it has rejoined.
         let settled = !elsewhere && !is_returning(node);

@@ -3,60 +3,61 @@
 //! The server keeps running meanwhile: a restart would not help, and a running node can report the
 //! problem.
 
-use hsm::{NodeKeys, RefusedPin, Slot};
+use hsm::{NodeKeys, RejectedPinPolicy, Slot};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::failure::Failure;
-use super::listeners::Serving;
-use super::membership::MAY_GO;
-use super::waiting::Waiting;
-use crate::admin::{self, AWAITING_PIN, Admin, Ask, Refused, Stage};
+use super::failure::ServerError;
+use super::listeners::ListenerTask;
+use super::membership::DRAIN_GRANTED;
+use super::waiting::StartupApi;
+use crate::admin::{self, AWAITING_PIN, AdminError, AdminRequest, AdminState, LifecycleState};
 use crate::config::Config;
-use crate::data_dir::{DataDir, Local};
-use crate::logging::say_last;
+use crate::data_dir::{DataDir, LocalMembership};
+use crate::logging::print_exit_reason;
 use crate::slot::{self, PinFileWatch};
-use crate::tls::Certificate;
+use crate::tls::ApiCertificate;
 
 /// The server's resources that exist before its HSM is open.
-pub(super) struct Slotless<'a> {
+pub(super) struct StartupContext<'a> {
     pub(super) config: &'a Config,
     pub(super) dir: &'a DataDir,
-    pub(super) local: Option<&'a Local>,
+    pub(super) local: Option<&'a LocalMembership>,
     pub(super) api: &'a TcpListener,
     pub(super) connections_max: usize,
-    pub(super) certificate: &'a Certificate,
-    pub(super) asks: &'a mpsc::Sender<Ask>,
+    pub(super) certificate: &'a ApiCertificate,
+    pub(super) asks: &'a mpsc::Sender<AdminRequest>,
 }
 
 /// Opens the HSM, waiting for a correct PIN if needed. Returns `None` on shutdown.
 pub(super) async fn open_slot(
-    node: &Slotless<'_>,
-    asked: &mut mpsc::Receiver<Ask>,
+    node: &StartupContext<'_>,
+    requests: &mut mpsc::Receiver<AdminRequest>,
     stop: &CancellationToken,
-) -> Result<Option<(Slot, NodeKeys)>, Failure> {
+) -> Result<Option<(Slot, NodeKeys)>, ServerError> {
     let mut pin_file = PinFileWatch::new(node.config);
     let mut why = match slot::open(node.config).await {
         Err(error) if error.is_about_pin() => error.to_string(),
         opened => return Ok(Some(opened?)),
     };
-    say_last(format_args!("strongroom server: {why}"));
-    let answering = Answering::begin(node)?;
+    print_exit_reason(format_args!("strongroom server: {why}"));
+    let answering = InterimListeners::begin(node)?;
     let opened = loop {
         warn!(why, "the node waits for another PIN");
         answering.stage.send_modify(|stage| stage.note = Some(why.clone()));
-        let (refused_pin, answer) = tokio::select! {
+        let (refused_pin, reply) = tokio::select! {
             () = stop.cancelled() => break None,
-            () = pin_file.changed() => (RefusedPin::Withhold, None),
-            answer = asked_to_retry(asked, &why) => (RefusedPin::PresentOnce, Some(answer)),
+            () = pin_file.changed() => (RejectedPinPolicy::Withhold, None),
+            reply = next_retry_request(requests, &why) => (RejectedPinPolicy::PresentOnce, Some(reply)),
         };
         let opened = slot::open_with(node.config, refused_pin).await;
-        if let Some(answer) = answer {
-            let told = opened.as_ref().map(drop).map_err(|error| Refused::new(error.to_string()));
-            let _ = answer.send(told);
+        if let Some(reply) = reply {
+            let result =
+                opened.as_ref().map(drop).map_err(|error| AdminError::new(error.to_string()));
+            let _ = reply.send(result);
         }
         match opened {
             // Keep waiting if the PIN file is unreadable, because it may be half written.
@@ -74,22 +75,22 @@ pub(super) async fn open_slot(
 }
 
 /// Waits for a `retry-pin` request, replying to other admin requests in the meantime.
-async fn asked_to_retry(
-    asked: &mut mpsc::Receiver<Ask>,
+async fn next_retry_request(
+    requests: &mut mpsc::Receiver<AdminRequest>,
     why: &str,
-) -> oneshot::Sender<Result<(), Refused>> {
-    while let Some(ask) = asked.recv().await {
-        match ask {
-            Ask::RetryPin(answer) => return answer,
-            Ask::Leave(answer) => drop(answer.send(Ok(MAY_GO))),
-            ask @ (Ask::Prepare(_)
-            | Ask::Found(..)
-            | Ask::Join(..)
-            | Ask::Claim(..)
-            | Ask::NextRecovery(_)
-            | Ask::RecoverAccess(..)
-            | Ask::EndDoubt(_)) => {
-                ask.refuse(why);
+) -> oneshot::Sender<Result<(), AdminError>> {
+    while let Some(request) = requests.recv().await {
+        match request {
+            AdminRequest::RetryPin(reply) => return reply,
+            AdminRequest::Leave(reply) => drop(reply.send(Ok(DRAIN_GRANTED))),
+            request @ (AdminRequest::Prepare(_)
+            | AdminRequest::Bootstrap(..)
+            | AdminRequest::Join(..)
+            | AdminRequest::Claim(..)
+            | AdminRequest::NextRecovery(_)
+            | AdminRequest::RecoverAccess(..)
+            | AdminRequest::Unfence(_)) => {
+                request.reject(why);
             }
         }
     }
@@ -97,31 +98,34 @@ async fn asked_to_retry(
 }
 
 /// The temporary API and admin listeners that run until the HSM is open.
-struct Answering {
-    stage: watch::Sender<Stage>,
-    api: Serving,
+struct InterimListeners {
+    stage: watch::Sender<LifecycleState>,
+    api: ListenerTask,
     admin: JoinHandle<()>,
 }
 
-impl Answering {
-    fn begin(node: &Slotless<'_>) -> Result<Self, Failure> {
-        let Slotless { config, dir, local, api, connections_max, certificate, asks } = node;
+impl InterimListeners {
+    fn begin(node: &StartupContext<'_>) -> Result<Self, ServerError> {
+        let StartupContext { config, dir, local, api, connections_max, certificate, asks } = node;
         if config.tls.is_none() {
             // Use the saved cluster-issued certificate, if there is one, because clients trust it.
             let files = dir.certificate();
             let _ = certificate.replace_from_files(&files.certificate, &files.key);
         }
         let node_id = local.map(|local| local.node.0);
-        let (stage, seen) =
-            watch::channel(Stage { phase: AWAITING_PIN, node_id, ..Stage::default() });
-        let admin = Admin {
+        let (stage, seen) = watch::channel(LifecycleState {
+            phase: AWAITING_PIN,
+            node_id,
+            ..LifecycleState::default()
+        });
+        let admin = AdminState {
             name: config.name.clone(),
             fingerprint: String::new(),
             unattended: config.bootstrap.is_some(),
             stage: seen,
-            asks: (*asks).clone(),
+            requests: (*asks).clone(),
         };
-        let waiting = Waiting {
+        let waiting = StartupApi {
             kind: slot::kind(config),
             slot: None,
             stage: stage.subscribe(),
@@ -134,6 +138,6 @@ impl Answering {
 
     async fn end(self) {
         self.admin.abort();
-        self.api.end().await;
+        self.api.shutdown().await;
     }
 }

@@ -6,49 +6,49 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use cluster_service::{Authorized, Expected, Installation};
-use crypto::admission::{GrantFile, OperatorsFile, Unreadable};
-use crypto::shared_secret::{SharedSecret, TooShort};
-use files::{Refused, Unread};
-use pipeline::Seams;
+use cluster_service::{AutoBootstrap, ExpectedMembers, OperatorAuthorization};
+use crypto::admission::{AdmissionFileError, GrantFile, OperatorsFile};
+use crypto::shared_secret::{SecretTooShort, SharedSecret};
+use files::{FileErrorKind, FileReadError};
+use pipeline::Environment;
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use trust::{AdmissionGrant, Operators, Signature};
 use zeroize::Zeroizing;
 
-use crate::config::{Bootstrap, Config};
+use crate::config::{BootstrapConfig, Config};
 use crate::secret_file;
 
 /// How often to reread the list of expected members from the configuration.
-const LOOK: Duration = Duration::from_secs(5);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Error)]
-pub(crate) enum InstallationError {
+pub(crate) enum BootstrapFileError {
     #[error("bootstrap.{key} {}: {source}", path.display())]
-    File { key: &'static str, path: PathBuf, source: Refused },
+    File { key: &'static str, path: PathBuf, source: FileErrorKind },
     #[error("{}: {source}", path.display())]
-    Secret { path: PathBuf, source: TooShort },
+    Secret { path: PathBuf, source: SecretTooShort },
     #[error("{}: {source}", path.display())]
-    Operators { path: PathBuf, source: Unreadable },
+    Operators { path: PathBuf, source: AdmissionFileError },
 }
 
 /// Loads all files referenced by the `[bootstrap]` section.
 pub(super) fn read(
-    bootstrap: &Bootstrap,
-    expected: watch::Receiver<Expected>,
-    seams: &Seams,
-) -> Result<Arc<Installation>, InstallationError> {
+    bootstrap: &BootstrapConfig,
+    expected: watch::Receiver<ExpectedMembers>,
+    environment: &Environment,
+) -> Result<Arc<AutoBootstrap>, BootstrapFileError> {
     let path = &bootstrap.secret_file;
     let text = file("secret_file", path)?;
     let secret = SharedSecret::parse(&text)
-        .map_err(|source| InstallationError::Secret { path: path.clone(), source })?;
+        .map_err(|source| BootstrapFileError::Secret { path: path.clone(), source })?;
     let authorized = match &bootstrap.operators {
         None => None,
         Some(files) => {
             let wrong = |path: &Path| {
                 let path = path.to_path_buf();
-                move |source| InstallationError::Operators { path, source }
+                move |source| BootstrapFileError::Operators { path, source }
             };
             let (operators, grant) = (&files.operators_file, &files.grant_file);
             let OperatorsFile { threshold, operators: keys } =
@@ -58,7 +58,7 @@ pub(super) fn read(
                 GrantFile::parse(&file("grant_file", grant)?).map_err(wrong(grant))?;
             let [signatures, names_signatures] = [signatures, names_signatures]
                 .map(|all| all.into_iter().map(|(by, bytes)| Signature { by, bytes }).collect());
-            Some(Authorized {
+            Some(OperatorAuthorization {
                 operators: Operators { keys, threshold },
                 grant: AdmissionGrant { statement, signatures },
                 names,
@@ -66,11 +66,11 @@ pub(super) fn read(
             })
         }
     };
-    Ok(Arc::new(Installation::new(secret, expected, authorized, seams.clone())))
+    Ok(Arc::new(AutoBootstrap::new(secret, expected, authorized, environment.clone())))
 }
 
-fn file(key: &'static str, path: &Path) -> Result<Zeroizing<String>, InstallationError> {
-    files::read_text(path).map_err(|Unread { path, why }| InstallationError::File {
+fn file(key: &'static str, path: &Path) -> Result<Zeroizing<String>, BootstrapFileError> {
+    files::read_text(path).map_err(|FileReadError { path, kind: why }| BootstrapFileError::File {
         key,
         path,
         source: why,
@@ -78,15 +78,15 @@ fn file(key: &'static str, path: &Path) -> Result<Zeroizing<String>, Installatio
 }
 
 /// Watches the configuration file, so that the expected members can change without a restart.
-pub(super) async fn follow(
+pub(super) async fn watch_expected_members(
     config: Config,
-    expected: watch::Sender<Expected>,
+    expected: watch::Sender<ExpectedMembers>,
     stop: CancellationToken,
 ) {
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(LOOK) => {}
+            () = tokio::time::sleep(RELOAD_INTERVAL) => {}
         }
         // Ignore an invalid or half-written configuration file.
         let Ok(fresh) = Config::read(&config.file) else { continue };
@@ -104,7 +104,7 @@ pub(super) async fn follow(
 
 /// Writes the bootstrap token to the configured file. An existing file keeps its mode and owner,
 /// which may have been set up for another user to read it.
-pub(super) fn hand_out(token: &str, path: &Path) -> Result<(), InstallationError> {
+pub(super) fn write_token(token: &str, path: &Path) -> Result<(), BootstrapFileError> {
     let write = || {
         if !path.exists() {
             return secret_file::write(path, token.as_bytes());
@@ -114,7 +114,7 @@ pub(super) fn hand_out(token: &str, path: &Path) -> Result<(), InstallationError
         file.sync_all()
     };
     let (key, path) = ("token_file", path.to_path_buf());
-    write().map_err(|error| InstallationError::File {
+    write().map_err(|error| BootstrapFileError::File {
         key,
         path: path.clone(),
         source: error.into(),

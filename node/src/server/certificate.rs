@@ -4,30 +4,30 @@
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, SystemTime};
 
-use cluster_service::{Certificates, Setting, Warnings};
+use cluster_service::{CertificateManager, WarningKind, Warnings};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::node::Node;
+use super::node::NodeContext;
 use crate::config::TlsFiles;
 use crate::secret_file;
-use crate::tls::{Certificate, CertificateError};
+use crate::tls::{ApiCertificate, CertificateError};
 
 /// How often to check the configured certificate files for changes.
-const RELOAD: Duration = Duration::from_secs(10);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Loads the saved cluster-issued certificate, so that TLS works before a leader is elected.
-pub(super) fn kept(node: &Node) -> Option<String> {
+pub(super) fn load_saved(node: &NodeContext) -> Option<String> {
     let files = node.dir.certificate();
     node.certificate.replace_from_files(&files.certificate, &files.key).ok()?;
     std::fs::read_to_string(files.certificate).ok()
 }
 
 /// Installs each certificate that the cluster issues, and saves it for the next start.
-pub(super) async fn take_up(
-    certificates: Certificates,
+pub(super) async fn install_issued(
+    certificates: CertificateManager,
     files: TlsFiles,
-    certificate: Certificate,
+    certificate: ApiCertificate,
     stop: CancellationToken,
 ) {
     let mut issued = certificates.issued();
@@ -40,7 +40,7 @@ pub(super) async fn take_up(
                 warn!(%error, "cannot save the issued certificate for the next start");
             }
             match certificate.replace(&now.chain_pem, &now.key_pem) {
-                Ok(()) => certificates.are_in_service(),
+                Ok(()) => certificates.mark_installed(),
                 Err(why) => warn!(%why, "cannot install the issued certificate"),
             }
         }
@@ -53,34 +53,39 @@ pub(super) async fn take_up(
 
 /// Loads the configured certificate and reloads it whenever its files change. Watching starts
 /// immediately, because they may be renewed while the node waits to be admitted.
-pub(super) fn watched(
+pub(super) fn load_and_watch(
     files: &TlsFiles,
     warnings: &Warnings,
-) -> Result<Certificate, CertificateError> {
+) -> Result<ApiCertificate, CertificateError> {
     // Record the file stamps before reading, so that a concurrent change triggers a reload.
-    let seen = look(files);
-    let certificate = Certificate::from_files(&files.certificate, &files.key)?;
+    let seen = file_stamps(files);
+    let certificate = ApiCertificate::from_files(&files.certificate, &files.key)?;
     tokio::spawn(reload(files.clone(), certificate.clone(), seen, warnings.clone()));
     Ok(certificate)
 }
 
 /// The inode and modification time of the certificate and key files, used to detect changes.
-type Look = [Option<(u64, SystemTime)>; 2];
+type FileStamps = [Option<(u64, SystemTime)>; 2];
 
-fn look(files: &TlsFiles) -> Look {
+fn file_stamps(files: &TlsFiles) -> FileStamps {
     [&files.certificate, &files.key].map(|path| {
         let meta = std::fs::metadata(path).ok()?;
         Some((meta.ino(), meta.modified().ok()?))
     })
 }
 
-async fn reload(files: TlsFiles, certificate: Certificate, mut seen: Look, warnings: Warnings) {
+async fn reload(
+    files: TlsFiles,
+    certificate: ApiCertificate,
+    mut seen: FileStamps,
+    warnings: Warnings,
+) {
     loop {
-        tokio::time::sleep(RELOAD).await;
-        let now = look(&files);
+        tokio::time::sleep(RELOAD_INTERVAL).await;
+        let now = file_stamps(&files);
         if now == seen {
             // Clear any warning: the last good files may have been put back.
-            warnings.tell(Setting::Tls, Ok::<_, CertificateError>(()));
+            warnings.report(WarningKind::Tls, Ok::<_, CertificateError>(()));
             continue;
         }
         let replaced = certificate.replace_from_files(&files.certificate, &files.key);
@@ -89,7 +94,7 @@ async fn reload(files: TlsFiles, certificate: Certificate, mut seen: Look, warni
             info!("the certificate was exchanged");
         }
         // The two files are not replaced atomically, so a failed load is retried at the next check.
-        warnings.tell(Setting::Tls, replaced);
+        warnings.report(WarningKind::Tls, replaced);
     }
 }
 
@@ -113,27 +118,27 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn renewed_files_are_taken_up_from_the_first_reading_on() {
+    async fn renewed_files_are_reloaded() {
         let dir = tempfile::tempdir().unwrap();
         let files =
             TlsFiles { certificate: dir.path().join("tls.crt"), key: dir.path().join("tls.key") };
         let first = renew(dir.path(), &files);
         let warnings = Warnings::default();
-        let certificate = watched(&files, &warnings).unwrap();
+        let certificate = load_and_watch(&files, &warnings).unwrap();
         assert_eq!(certificate.der(), first);
         for _ in 0..2 {
             let next = renew(dir.path(), &files);
-            tokio::time::sleep(RELOAD + Duration::from_secs(1)).await;
+            tokio::time::sleep(RELOAD_INTERVAL + Duration::from_secs(1)).await;
             assert_eq!(certificate.der(), next);
         }
         // Without its key file, the current certificate must stay in use.
         let kept = certificate.der();
         std::fs::remove_file(&files.key).unwrap();
-        tokio::time::sleep(RELOAD * 2).await;
+        tokio::time::sleep(RELOAD_INTERVAL * 2).await;
         assert_eq!(certificate.der(), kept);
         assert!(warnings.lines()[0].contains("tls.key"), "{:?}", warnings.lines());
         renew(dir.path(), &files);
-        tokio::time::sleep(RELOAD * 2).await;
+        tokio::time::sleep(RELOAD_INTERVAL * 2).await;
         assert!(warnings.lines().is_empty(), "{:?}", warnings.lines());
     }
 }

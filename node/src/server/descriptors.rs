@@ -1,26 +1,26 @@
 //! Divides the process's file descriptors among its listeners, so that incoming connections cannot
 //! starve storage, the HSM or peer connections.
 
-use connection_limiter::FIRST_ACCEPTED;
+use connection_limiter::ACCEPTED_FD_MIN;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use thiserror::Error;
 
-const LEAST: usize = 256;
-const ADVISED: usize = 1024;
+const MIN_DESCRIPTORS: usize = 256;
+const RECOMMENDED_DESCRIPTORS: usize = 1024;
 /// The descriptor limit to request if there is no hard limit. It covers every listener's full
 /// budget.
-const PLENTY: u64 = 1 << 16;
+const AMPLE_DESCRIPTORS: u64 = 1 << 16;
 
 /// The maximum number of open connections for each listener.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) struct Budget {
+pub(super) struct DescriptorBudget {
     limit: usize,
     pub(super) api: usize,
     pub(super) metrics: usize,
     /// The limit on peer handshakes. It applies twice: once for members' addresses, and once for
     /// all others.
     handshakes: usize,
-    strangers: usize,
+    unauthenticated: usize,
 }
 
 #[derive(Debug, Error)]
@@ -28,39 +28,45 @@ pub(super) struct Budget {
     "the process may open {limit} files, fewer than {wanted}: raise the hard limit (`ulimit -Hn`, `LimitNOFILE`) \
      to 16384 or more"
 )]
-pub(crate) struct TooFew {
+pub(crate) struct TooFewDescriptors {
     limit: usize,
     wanted: usize,
 }
 
-impl Budget {
+impl DescriptorBudget {
     /// Raises the soft descriptor limit to the hard limit, and divides it among the listeners.
-    pub(super) fn claim() -> Result<Self, TooFew> {
+    pub(super) fn claim() -> Result<Self, TooFewDescriptors> {
         let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-        let wanted = maximum.or(current.map(|current| current.max(PLENTY)));
+        let wanted = maximum.or(current.map(|current| current.max(AMPLE_DESCRIPTORS)));
         let raised = setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum });
         let limit = if raised.is_ok() { wanted } else { current };
-        Self::of(limit.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX))
+        Self::from_limit(limit.and_then(|limit| limit.try_into().ok()).unwrap_or(usize::MAX))
     }
 
-    fn of(limit: usize) -> Result<Self, TooFew> {
-        if limit < LEAST {
-            return Err(TooFew { limit, wanted: LEAST });
+    fn from_limit(limit: usize) -> Result<Self, TooFewDescriptors> {
+        if limit < MIN_DESCRIPTORS {
+            return Err(TooFewDescriptors { limit, wanted: MIN_DESCRIPTORS });
         }
         let shared = limit - reserve(limit);
         let (full, api) =
             (transport::Options::default(), gateway::listener::ServeOptions::default());
         let handshakes = (shared / 12).min(full.handshakes_max);
-        let strangers = (shared / 20).min(full.strangers_max);
+        let strangers = (shared / 20).min(full.non_members_max);
         let metrics = (shared / 20).min(64);
         // Keep an eighth spare, because evicted connections take a moment to close.
         let left = shared - shared / 8 - 2 * handshakes - strangers - metrics;
-        Ok(Self { limit, api: left.min(api.connections_max), metrics, handshakes, strangers })
+        Ok(Self {
+            limit,
+            api: left.min(api.connections_max),
+            metrics,
+            handshakes,
+            unauthenticated: strangers,
+        })
     }
 
-    pub(super) fn is_advised(&self) -> Result<(), TooFew> {
-        if self.limit < ADVISED {
-            Err(TooFew { limit: self.limit, wanted: ADVISED })
+    pub(super) fn check_recommended(&self) -> Result<(), TooFewDescriptors> {
+        if self.limit < RECOMMENDED_DESCRIPTORS {
+            Err(TooFewDescriptors { limit: self.limit, wanted: RECOMMENDED_DESCRIPTORS })
         } else {
             Ok(())
         }
@@ -69,7 +75,7 @@ impl Budget {
     pub(super) fn peers(&self) -> transport::Options {
         transport::Options {
             handshakes_max: self.handshakes,
-            strangers_max: self.strangers,
+            non_members_max: self.unauthenticated,
             ..transport::Options::default()
         }
     }
@@ -77,26 +83,33 @@ impl Budget {
 
 /// Returns the number of descriptors that are withheld from listeners.
 fn reserve(limit: usize) -> usize {
-    (limit / 2).min(FIRST_ACCEPTED.into())
+    (limit / 2).min(ACCEPTED_FD_MIN.into())
 }
 
 #[cfg(test)]
 mod tests {
-    use connection_limiter::Lobby;
+    use connection_limiter::ConnectionLimiter;
 
     use super::*;
 
     #[test]
     fn all_listeners_together_leave_the_reserve() {
-        for limit in (LEAST..20_000).chain([usize::MAX]) {
-            let Budget { api, metrics, handshakes, strangers, .. } = Budget::of(limit).unwrap();
-            let open = [api, metrics, handshakes, handshakes, strangers].map(Lobby::descriptors);
+        for limit in (MIN_DESCRIPTORS..20_000).chain([usize::MAX]) {
+            let DescriptorBudget { api, metrics, handshakes, unauthenticated: strangers, .. } =
+                DescriptorBudget::from_limit(limit).unwrap();
+            let open = [api, metrics, handshakes, handshakes, strangers]
+                .map(ConnectionLimiter::descriptors);
             assert!(open.iter().sum::<usize>() <= limit - reserve(limit), "{limit}: {open:?}");
         }
         assert_eq!(
-            [256, 1024, 16_384].map(|limit| Budget::of(limit).unwrap().api),
+            [256, 1024, 16_384].map(|limit| DescriptorBudget::from_limit(limit).unwrap().api),
             [80, 323, 10_000]
         );
-        assert!(Budget::of(255).unwrap_err().to_string().contains("255 files, fewer than 256"));
+        assert!(
+            DescriptorBudget::from_limit(255)
+                .unwrap_err()
+                .to_string()
+                .contains("255 files, fewer than 256")
+        );
     }
 }

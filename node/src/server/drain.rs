@@ -11,26 +11,26 @@ use hsm::Slot;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};
 
-use super::assemble::Member;
-use super::serve::Running;
+use super::assemble::AssembledNode;
+use super::serve::RunningTasks;
 
-const DRAIN: Duration = Duration::from_secs(10);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for load balancers, which typically probe every two seconds and react to the
 /// second failure.
-const STEER: Duration = Duration::from_secs(5);
+const LOAD_BALANCER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time reserved for closing storage after the API has stopped.
-const CLOSE: Duration = Duration::from_secs(2);
-const SERVE: Duration = DRAIN.saturating_sub(CLOSE);
+const STORAGE_CLOSE_TIME: Duration = Duration::from_secs(2);
+const SERVE_TIMEOUT: Duration = DRAIN_TIMEOUT.saturating_sub(STORAGE_CLOSE_TIME);
 
-pub(super) async fn drain(slot: Slot, member: Member, mut running: Running) {
-    let Member { cluster, replica, wire, .. } = member;
+pub(super) async fn drain(slot: Slot, member: AssembledNode, mut running: RunningTasks) {
+    let AssembledNode { cluster, replica, peer_listener: wire, .. } = member;
     info!("draining");
     let began = Instant::now();
     cluster.condition.drain();
-    let known = timeout_at(began + STEER, callers_are_gone(&cluster));
-    let handed = timeout_at(began + SERVE, hand_over(&cluster));
+    let known = timeout_at(began + LOAD_BALANCER_TIMEOUT, wait_for_load_balancers(&cluster));
+    let handed = timeout_at(began + SERVE_TIMEOUT, hand_over(&cluster));
     let _ = tokio::join!(known, handed);
-    if timeout_at(began + SERVE, running.api.end()).await.is_err() {
+    if timeout_at(began + SERVE_TIMEOUT, running.api.shutdown()).await.is_err() {
         warn!("abandoning the requests that are still in progress");
     }
     running.loops_stop.cancel();
@@ -39,14 +39,14 @@ pub(super) async fn drain(slot: Slot, member: Member, mut running: Running) {
     for task in running.cluster_loops {
         let _ = task.await;
     }
-    wire.end().await;
+    wire.shutdown().await;
     replica.stop().await;
     slot.close().await;
     info!("stopped");
 }
 
 async fn hand_over(cluster: &ClusterServices) {
-    if cluster.leadership.is_here() {
+    if cluster.leadership.is_leader() {
         match cluster.leadership.hand_over().await {
             Some(to) => info!(%to, "leadership was handed over"),
             None => warn!("no other voter took the leadership over"),
@@ -55,9 +55,9 @@ async fn hand_over(cluster: &ClusterServices) {
 }
 
 /// Waits until load balancers have stopped sending clients to this node.
-async fn callers_are_gone(cluster: &ClusterServices) {
-    const LOOK: Duration = Duration::from_millis(50);
-    while !cluster.condition.steering().is_over() {
-        sleep(LOOK).await;
+async fn wait_for_load_balancers(cluster: &ClusterServices) {
+    const POLL_INTERVAL: Duration = Duration::from_millis(50);
+    while !cluster.condition.readiness_probes().is_out_of_rotation() {
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -9,15 +9,15 @@ use raft_store::OpenError;
 use thiserror::Error;
 use transport::SetupError;
 
-use super::bootstrap_files::InstallationError;
-use super::descriptors::TooFew;
-use crate::commands::Ending;
+use super::bootstrap_files::BootstrapFileError;
+use super::descriptors::TooFewDescriptors;
+use crate::commands::ExitKind;
 use crate::data_dir::DataDirError;
 use crate::slot::SlotError;
 use crate::tls::CertificateError;
 
 #[derive(Debug, Error)]
-pub(crate) enum Failure {
+pub(crate) enum ServerError {
     #[error("{what}.listen {address} cannot be used: {source}")]
     Listen { what: &'static str, address: SocketAddr, source: io::Error },
     #[error(transparent)]
@@ -33,17 +33,17 @@ pub(crate) enum Failure {
     #[error(transparent)]
     Certificate(#[from] CertificateError),
     #[error(transparent)]
-    Installation(#[from] InstallationError),
+    BootstrapFiles(#[from] BootstrapFileError),
     #[error("the files of [bootstrap] have changed")]
-    OtherInstallation,
+    BootstrapFilesChanged,
     #[error(transparent)]
     Peers(#[from] SetupError),
     #[error(transparent)]
     Replica(#[from] OpenError),
     #[error(transparent)]
-    Founding(#[from] InitError),
+    Bootstrap(#[from] InitError),
     #[error(transparent)]
-    Descriptors(#[from] TooFew),
+    Descriptors(#[from] TooFewDescriptors),
     #[error("{0}")]
     Removed(&'static str),
     /// The replica failed, and storage writes can no longer be trusted.
@@ -52,31 +52,31 @@ pub(crate) enum Failure {
     #[error("the program panicked: {0}")]
     Panicked(String),
     #[error("cannot restart the process: {0}")]
-    NotAgain(io::Error),
+    Restart(io::Error),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-impl Failure {
+impl ServerError {
     /// Returns the exit code category, which tells an init system whether a restart can help.
-    pub(super) fn ending(&self) -> Ending {
+    pub(super) fn exit_kind(&self) -> ExitKind {
         match self {
-            Self::DataDir(error) => Ending::of_data_dir(error),
-            Self::NoNodeFile(_) => Ending::Data,
-            Self::Slot(error) => Ending::of_slot(error),
-            Self::Replica(error) => Ending::of_replica(error),
-            Self::Certificate(_) | Self::Installation(_) | Self::Descriptors(_) => {
-                Ending::Configuration
+            Self::DataDir(error) => ExitKind::from_data_dir_error(error),
+            Self::NoNodeFile(_) => ExitKind::Data,
+            Self::Slot(error) => ExitKind::from_slot_error(error),
+            Self::Replica(error) => ExitKind::from_replica_error(error),
+            Self::Certificate(_) | Self::BootstrapFiles(_) | Self::Descriptors(_) => {
+                ExitKind::Configuration
             }
-            Self::Removed(_) => Ending::Removed,
+            Self::Removed(_) => ExitKind::Removed,
             Self::Listen { .. }
-            | Self::OtherInstallation
+            | Self::BootstrapFilesChanged
             | Self::Peers(_)
-            | Self::Founding(_)
+            | Self::Bootstrap(_)
             | Self::Fatal(_)
             | Self::Panicked(_)
-            | Self::NotAgain(_)
-            | Self::Io(_) => Ending::Trouble,
+            | Self::Restart(_)
+            | Self::Io(_) => ExitKind::Transient,
         }
     }
 }

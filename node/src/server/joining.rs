@@ -1,14 +1,14 @@
 //! The node asks a cluster to admit it.
 
-use cluster_service::Progress;
+use cluster_service::JoinProgress;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::node::{Begin, Node};
-use crate::admin::{Join, REPLACEABLE};
+use super::node::{NodeContext, StartMode};
+use crate::admin::{AWAITING_REPLACEMENT, Join};
 
 /// Requests admission until it is granted or rejected. A rejection leaves the node unchanged.
-pub(super) async fn join(node: &Node, join: &Join, deadline: Instant) -> Option<Begin> {
+pub(super) async fn join(node: &NodeContext, join: &Join, deadline: Instant) -> Option<StartMode> {
     let me = node.newcomer(join.replace);
     let admitted = cluster_service::join(
         &node.slot,
@@ -17,13 +17,13 @@ pub(super) async fn join(node: &Node, join: &Join, deadline: Instant) -> Option<
         &me,
         deadline,
         |progress| match progress {
-            Progress::Waiting { why } => {
+            JoinProgress::Waiting { why } => {
                 info!(%why, "waiting for a member to answer");
-                node.show("joining", Some(why));
+                node.set_phase("joining", Some(why));
             }
-            Progress::Pending { node: id, fingerprint } => {
+            JoinProgress::Pending { node: id, fingerprint } => {
                 info!(node = %id, %fingerprint, "waiting for an operator to check the fingerprint and approve this node");
-                node.show("awaiting_approval", None);
+                node.set_phase("awaiting_approval", None);
             }
         },
     )
@@ -31,12 +31,12 @@ pub(super) async fn join(node: &Node, join: &Join, deadline: Instant) -> Option<
     match admitted {
         Ok(admitted) => {
             let (admitted, before) = (Box::new(admitted), node.lost.clone().map(Box::new));
-            Some(Begin::Join { admitted, before })
+            Some(StartMode::Join { admitted, before })
         }
         Err(error) => {
             warn!(%error, "this node was not admitted");
-            let phase = if node.lost.is_some() { REPLACEABLE } else { "uninitialised" };
-            node.show(phase, Some(error.to_string()));
+            let phase = if node.lost.is_some() { AWAITING_REPLACEMENT } else { "uninitialised" };
+            node.set_phase(phase, Some(error.to_string()));
             None
         }
     }

@@ -7,24 +7,27 @@ use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::failure::Failure;
+use super::failure::ServerError;
 use crate::config::Endpoint;
 
 /// A handle for stopping the task that serves a listener.
-pub(super) struct Serving {
+pub(super) struct ListenerTask {
     pub(super) stop: CancellationToken,
     pub(super) task: JoinHandle<()>,
 }
 
-impl Serving {
-    pub(super) async fn end(self) {
+impl ListenerTask {
+    pub(super) async fn shutdown(self) {
         self.stop.cancel();
         let _ = self.task.await;
     }
 }
 
 /// Binds an endpoint. `what` is its configuration section, for error messages.
-pub(super) async fn bind(what: &'static str, endpoint: &Endpoint) -> Result<TcpListener, Failure> {
+pub(super) async fn bind(
+    what: &'static str,
+    endpoint: &Endpoint,
+) -> Result<TcpListener, ServerError> {
     let address = endpoint.listen;
     let mut bound = TcpListener::bind(address).await;
     // `[::]` means all addresses, so fall back to IPv4 on a host without IPv6.
@@ -34,11 +37,11 @@ pub(super) async fn bind(what: &'static str, endpoint: &Endpoint) -> Result<TcpL
     {
         bound = TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await;
     }
-    bound.map_err(|source| Failure::Listen { what, address, source })
+    bound.map_err(|source| ServerError::Listen { what, address, source })
 }
 
 /// Duplicates a listener, so that the socket stays open while one server hands over to the next.
-pub(super) fn second_handle(listener: &TcpListener) -> std::io::Result<TcpListener> {
+pub(super) fn duplicate_listener(listener: &TcpListener) -> std::io::Result<TcpListener> {
     let copy = listener.as_fd().try_clone_to_owned()?;
     TcpListener::from_std(copy.into())
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster_service::{Founded, Prepared};
+use cluster_service::{BootstrapPlan, PreparedBootstrap};
 use model_types::Minting;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -11,47 +11,47 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::admin_requests;
-use super::auto_bootstrap::by_itself;
-use super::failure::Failure;
+use super::auto_bootstrap::bootstrap_or_join;
+use super::failure::ServerError;
 use super::joining::join;
-use super::node::{Begin, Node, another_slot};
-use super::waiting::Waiting;
+use super::node::{NodeContext, StartMode, hsm_mismatch_message};
+use super::waiting::StartupApi;
 use crate::admin::base64::{encoded, operators, signatures};
-use crate::admin::{Ask, Found, Leave, Refused, Unsigned};
+use crate::admin::{AdminError, AdminRequest, BootstrapRequest, BootstrapStatement, DrainResponse};
 use crate::config::Config;
 use crate::slot;
 
 /// How long a joining node keeps asking to be admitted.
-const JOIN: Duration = Duration::from_hours(24);
+const JOIN_TIMEOUT: Duration = Duration::from_hours(24);
 /// The first state format with the `minting` setting. A cluster bootstrapped at an older one has
 /// `minting = open`.
 const MINTING_FORMAT: u16 = 4;
-pub(super) const MAY_GO: Leave = Leave { may_go: true, why: None };
+pub(super) const DRAIN_GRANTED: DrainResponse = DrainResponse { may_go: true, why: None };
 
 /// Serves health checks until the node belongs to a cluster. Returns `None` on shutdown.
-pub(super) async fn belong(
-    node: &Node,
+pub(super) async fn wait_for_membership(
+    node: &NodeContext,
     (api, peers): (&TcpListener, &TcpListener),
-    asked: &mut mpsc::Receiver<Ask>,
+    requests: &mut mpsc::Receiver<AdminRequest>,
     stop: &CancellationToken,
-) -> Result<Option<Begin>, Failure> {
+) -> Result<Option<StartMode>, ServerError> {
     let (kind, stage) = (slot::kind(&node.config), node.stage.subscribe());
     let waiting =
-        Waiting { kind, slot: Some(node.slot.clone()), stage, connections_max: node.budget.api };
+        StartupApi { kind, slot: Some(node.slot.clone()), stage, connections_max: node.budget.api };
     let answering = waiting.serve(api, &node.certificate, &node.config.api_proxies)?;
-    let begin = begin(node, peers, asked, stop).await;
-    answering.end().await;
+    let begin = begin(node, peers, requests, stop).await;
+    answering.shutdown().await;
     Ok(begin)
 }
 
 /// Waits for an `init` or `join` command, or for an automatic bootstrap. Returns `None` on
 /// shutdown.
 async fn begin(
-    node: &Node,
+    node: &NodeContext,
     peers: &TcpListener,
-    asked: &mut mpsc::Receiver<Ask>,
+    requests: &mut mpsc::Receiver<AdminRequest>,
     stop: &CancellationToken,
-) -> Option<Begin> {
+) -> Option<StartMode> {
     let Config { file, api, peers: own, bootstrap, .. } = &node.config;
     if bootstrap.is_none() && node.lost.is_none() {
         info!(
@@ -61,58 +61,65 @@ async fn begin(
         );
     }
     let (mut prepared, mut next) = (None, None);
-    let by_itself = by_itself(node, peers);
-    tokio::pin!(by_itself);
+    let automatic = bootstrap_or_join(node, peers);
+    tokio::pin!(automatic);
     loop {
-        let ask = match next.take() {
-            Some(ask) => ask,
+        let request = match next.take() {
+            Some(request) => request,
             None => tokio::select! {
-                ask = asked.recv() => ask?,
-                begin = &mut by_itself => return Some(begin),
+                request = requests.recv() => request?,
+                begin = &mut automatic => return Some(begin),
                 () = stop.cancelled() => return None,
             },
         };
         if let Some(lost) = &node.lost
-            && !ask.replaces()
-            && !matches!(ask, Ask::Leave(_) | Ask::RetryPin(_))
+            && !request.replaces()
+            && !matches!(request, AdminRequest::Leave(_) | AdminRequest::RetryPin(_))
         {
-            ask.refuse(another_slot(lost));
+            request.reject(hsm_mismatch_message(lost));
             continue;
         }
-        match ask {
-            ask @ (Ask::Prepare(_) | Ask::Found(..)) if node.config.bootstrap.is_some() => {
-                ask.refuse(
+        match request {
+            request @ (AdminRequest::Prepare(_) | AdminRequest::Bootstrap(..))
+                if node.config.bootstrap.is_some() =>
+            {
+                request.reject(
                     "[bootstrap] is configured: this node creates or joins a cluster \
                      automatically",
                 );
             }
-            Ask::Prepare(answer) => {
+            AdminRequest::Prepare(reply) => {
                 let made =
-                    cluster_service::prepare(&node.seams, &node.slot, &node.newcomer(false)).await;
+                    cluster_service::prepare(&node.environment, &node.slot, &node.newcomer(false))
+                        .await;
                 let made = made.map(|made| prepared.insert(made));
-                let _ = answer.send(made.map(|made| unsigned(node, made)).map_err(Refused::from));
+                let _ = reply.send(
+                    made.map(|made| bootstrap_statement(node, made)).map_err(AdminError::from),
+                );
             }
-            Ask::Found(found, answer) => match founded(node, prepared.as_ref(), &found).await {
-                Ok(founded) => {
-                    let (founded, answer) = (Box::new(founded), Some(answer));
-                    let minting = found.minting.unwrap_or(Minting::Within);
-                    return Some(Begin::Found { founded, minting, answer });
+            AdminRequest::Bootstrap(found, reply) => {
+                match bootstrap_cluster(node, prepared.as_ref(), &found).await {
+                    Ok(founded) => {
+                        let (founded, reply) = (Box::new(founded), Some(reply));
+                        let minting = found.minting.unwrap_or(Minting::Within);
+                        return Some(StartMode::Bootstrap { founded, minting, answer: reply });
+                    }
+                    Err(why) => drop(reply.send(Err(why))),
                 }
-                Err(why) => drop(answer.send(Err(why))),
-            },
-            ask @ (Ask::Claim(..)
-            | Ask::EndDoubt(_)
-            | Ask::NextRecovery(_)
-            | Ask::RecoverAccess(..)) => {
-                ask.refuse("this node belongs to no cluster yet");
             }
-            Ask::RetryPin(answer) => admin_requests::retry_pin(&node.slot, answer),
+            request @ (AdminRequest::Claim(..)
+            | AdminRequest::Unfence(_)
+            | AdminRequest::NextRecovery(_)
+            | AdminRequest::RecoverAccess(..)) => {
+                request.reject("this node belongs to no cluster yet");
+            }
+            AdminRequest::RetryPin(reply) => admin_requests::retry_pin(&node.slot, reply),
             // A node that is not a member can always stop safely.
-            Ask::Leave(answer) => drop(answer.send(Ok(MAY_GO))),
-            Ask::Join(wanted, answer) => {
-                node.show("joining", None);
-                let _ = answer.send(Ok(()));
-                let joining = join(node, &wanted, Instant::now() + JOIN);
+            AdminRequest::Leave(reply) => drop(reply.send(Ok(DRAIN_GRANTED))),
+            AdminRequest::Join(wanted, reply) => {
+                node.set_phase("joining", None);
+                let _ = reply.send(Ok(()));
+                let joining = join(node, &wanted, Instant::now() + JOIN_TIMEOUT);
                 tokio::pin!(joining);
                 while next.is_none() {
                     tokio::select! {
@@ -123,17 +130,17 @@ async fn begin(
                         () = stop.cancelled() => return None,
                         // A new join request replaces the current one, because it may have a
                         // corrected address or token.
-                        ask = asked.recv() => match ask? {
-                            ask @ Ask::Join(..) => next = Some(ask),
-                            Ask::Leave(answer) => drop(answer.send(Ok(MAY_GO))),
-                            Ask::RetryPin(answer) => admin_requests::retry_pin(&node.slot, answer),
-                            ask @ (Ask::Prepare(_)
-                            | Ask::Found(..)
-                            | Ask::Claim(..)
-                            | Ask::EndDoubt(_)
-                            | Ask::NextRecovery(_)
-                            | Ask::RecoverAccess(..)) => {
-                                ask.refuse("this node is joining a cluster");
+                        request = requests.recv() => match request? {
+                            request @ AdminRequest::Join(..) => next = Some(request),
+                            AdminRequest::Leave(reply) => drop(reply.send(Ok(DRAIN_GRANTED))),
+                            AdminRequest::RetryPin(reply) => admin_requests::retry_pin(&node.slot, reply),
+                            request @ (AdminRequest::Prepare(_)
+                            | AdminRequest::Bootstrap(..)
+                            | AdminRequest::Claim(..)
+                            | AdminRequest::Unfence(_)
+                            | AdminRequest::NextRecovery(_)
+                            | AdminRequest::RecoverAccess(..)) => {
+                                request.reject("this node is joining a cluster");
                             }
                         },
                     }
@@ -143,25 +150,25 @@ async fn begin(
     }
 }
 
-fn unsigned(node: &Node, prepared: &Prepared) -> Unsigned {
+fn bootstrap_statement(node: &NodeContext, prepared: &PreparedBootstrap) -> BootstrapStatement {
     let statement = &prepared.statement;
-    Unsigned {
+    BootstrapStatement {
         statement: encoded(statement.to_bytes()),
         fingerprint: statement.fingerprint(),
         takes_minting: node.config.format_max >= MINTING_FORMAT,
     }
 }
 
-async fn founded(
-    node: &Node,
-    prepared: Option<&Prepared>,
-    found: &Found,
-) -> Result<Founded, Refused> {
-    let prepared = prepared.ok_or_else(|| Refused::new("nothing was prepared to be signed"))?;
+async fn bootstrap_cluster(
+    node: &NodeContext,
+    prepared: Option<&PreparedBootstrap>,
+    found: &BootstrapRequest,
+) -> Result<BootstrapPlan, AdminError> {
+    let prepared = prepared.ok_or_else(|| AdminError::new("nothing was prepared to be signed"))?;
     let operators = operators(&found.operators, found.threshold)?;
     let (signatures, newcomer) = (signatures(&found.signatures)?, node.newcomer(false));
-    let founded = cluster_service::found(
-        &node.seams,
+    let founded = cluster_service::plan_bootstrap(
+        &node.environment,
         &node.slot,
         &newcomer,
         prepared,

@@ -8,37 +8,37 @@ use axum::Router;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
-use connection_limiter::{Lobby, Place};
+use connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-use super::failure::Failure;
+use super::failure::ServerError;
 use crate::metrics;
 
 /// The maximum lifetime of a connection, equal to Prometheus's default scrape timeout.
-const TIME_MAX: Duration = Duration::from_secs(10);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 const HEAD_BYTES_MAX: usize = 16 << 10;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-pub(super) async fn serve(address: SocketAddr, connections_max: usize) -> Result<(), Failure> {
-    let listener = TcpListener::bind(address).await.map_err(|source| Failure::Listen {
+pub(super) async fn serve(address: SocketAddr, connections_max: usize) -> Result<(), ServerError> {
+    let listener = TcpListener::bind(address).await.map_err(|source| ServerError::Listen {
         what: "admin",
         address,
         source,
     })?;
     let router =
         Router::new().route("/metrics", get(page)).route("/v1/sys/live", get(StatusCode::OK));
-    let lobby = Lobby::new(connections_max);
+    let limiter = ConnectionLimiter::new(connections_max);
     tokio::spawn(async move {
         loop {
             match connection_limiter::accept(&listener).await {
                 Ok((stream, from)) => {
-                    tokio::spawn(answer(
+                    tokio::spawn(serve_connection(
                         stream,
-                        lobby.enter(from.ip().into()).await,
+                        limiter.admit(from.ip().into()).await,
                         router.clone(),
                     ));
                 }
@@ -54,15 +54,15 @@ pub(super) async fn serve(address: SocketAddr, connections_max: usize) -> Result
 
 /// Serves one connection without keep-alive or concurrent streams, because this endpoint is
 /// unauthenticated.
-async fn answer(stream: TcpStream, place: Place, router: Router) {
+async fn serve_connection(stream: TcpStream, connection_slot: ConnectionPermit, router: Router) {
     let mut builder = Builder::new(TokioExecutor::new());
     builder.http1().keep_alive(false).max_buf_size(HEAD_BYTES_MAX);
     builder.http2().max_concurrent_streams(1);
     let connection =
         builder.serve_connection(TokioIo::new(stream), TowerToHyperService::new(router));
     tokio::select! {
-        _ = place.in_turns(connection) => {}
-        _ = timeout(TIME_MAX, place.evicted()) => {}
+        _ = connection_slot.run_serialized(connection) => {}
+        _ = timeout(CONNECTION_TIMEOUT, connection_slot.evicted()) => {}
     }
 }
 

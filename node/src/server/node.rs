@@ -2,56 +2,58 @@
 
 use std::sync::Arc;
 
-use cluster_service::{Admitted, Expected, Founded, Installation, Newcomer, Warnings};
+use cluster_service::{
+    AdmittedNode, AutoBootstrap, BootstrapPlan, ExpectedMembers, JoiningNode, Warnings,
+};
 use hsm::{NodeKeys, Slot};
 use model_types::Minting;
-use pipeline::Seams;
+use pipeline::Environment;
 use tokio::sync::{oneshot, watch};
 
-use super::bootstrap_files::{self, InstallationError};
-use super::descriptors::Budget;
-use crate::admin::{Founding, Refused, Stage};
+use super::bootstrap_files::{self, BootstrapFileError};
+use super::descriptors::DescriptorBudget;
+use crate::admin::{AdminError, BootstrapResponse, LifecycleState};
 use crate::config::Config;
-use crate::data_dir::{DataDir, Local};
-use crate::tls::Certificate;
+use crate::data_dir::{DataDir, LocalMembership};
+use crate::tls::ApiCertificate;
 
-pub(super) struct Node {
+pub(super) struct NodeContext {
     pub(super) config: Config,
     pub(super) dir: Arc<DataDir>,
     pub(super) slot: Slot,
     pub(super) keys: NodeKeys,
-    pub(super) certificate: Certificate,
-    pub(super) stage: watch::Sender<Stage>,
+    pub(super) certificate: ApiCertificate,
+    pub(super) stage: watch::Sender<LifecycleState>,
     /// The injected clock and random number generator.
-    pub(super) seams: Seams,
+    pub(super) environment: Environment,
     /// The membership found on disk, if it belongs to a different HSM than the configured one.
-    pub(super) lost: Option<Local>,
+    pub(super) lost: Option<LocalMembership>,
     /// Non-fatal problems to show in the node's status.
     pub(super) warnings: Warnings,
     /// The expected members, from the `[bootstrap]` section.
-    pub(super) expected: watch::Receiver<Expected>,
-    pub(super) budget: Budget,
+    pub(super) expected: watch::Receiver<ExpectedMembers>,
+    pub(super) budget: DescriptorBudget,
 }
 
 /// How the node enters its cluster: by resuming, bootstrapping or joining.
-pub(super) enum Begin {
-    Resume(Local),
-    Found {
-        founded: Box<Founded>,
+pub(super) enum StartMode {
+    Resume(LocalMembership),
+    Bootstrap {
+        founded: Box<BootstrapPlan>,
         minting: Minting,
         /// The reply channel of the `init` request, or `None` for an automatic bootstrap.
-        answer: Option<oneshot::Sender<Result<Founding, Refused>>>,
+        answer: Option<oneshot::Sender<Result<BootstrapResponse, AdminError>>>,
     },
     /// Joins a cluster, replacing the member whose data is on disk, if any.
     Join {
-        admitted: Box<Admitted>,
-        before: Option<Box<Local>>,
+        admitted: Box<AdmittedNode>,
+        before: Option<Box<LocalMembership>>,
     },
 }
 
-impl Node {
-    pub(super) fn newcomer(&self, replace: bool) -> Newcomer {
-        Newcomer {
+impl NodeContext {
+    pub(super) fn newcomer(&self, replace: bool) -> JoiningNode {
+        JoiningNode {
             name: self.config.name.clone(),
             api_address: self.config.api.advertise.clone(),
             peer_address: self.config.peers.advertise.clone(),
@@ -62,20 +64,20 @@ impl Node {
     }
 
     /// Loads the automatic bootstrap settings. Returns `None` without a `[bootstrap]` section.
-    pub(super) fn installation(&self) -> Result<Option<Arc<Installation>>, InstallationError> {
+    pub(super) fn auto_bootstrap(&self) -> Result<Option<Arc<AutoBootstrap>>, BootstrapFileError> {
         let bootstrap = self.config.bootstrap.as_ref();
         bootstrap
-            .map(|it| bootstrap_files::read(it, self.expected.clone(), &self.seams))
+            .map(|it| bootstrap_files::read(it, self.expected.clone(), &self.environment))
             .transpose()
     }
 
-    pub(super) fn show(&self, phase: &'static str, note: Option<String>) {
-        self.stage.send_replace(Stage { phase, note, ..Stage::default() });
+    pub(super) fn set_phase(&self, phase: &'static str, note: Option<String>) {
+        self.stage.send_replace(LifecycleState { phase, note, ..LifecycleState::default() });
     }
 }
 
 /// Explains that the node is waiting because its HSM does not match the member data on disk.
-pub(super) fn another_slot(lost: &Local) -> String {
+pub(super) fn hsm_mismatch_message(lost: &LocalMembership) -> String {
     format!(
         "the data directory belongs to node {}, but the HSM slot is a different one: put its \
          slot back or, if that is lost, replace the node with `strongroom join --replace`",

@@ -2,58 +2,58 @@
 
 use std::sync::Arc;
 
-use cluster_service::{Setting, Warnings};
-use pipeline::Seams;
+use cluster_service::{WarningKind, Warnings};
+use pipeline::Environment;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use trust::fingerprint;
 
-use super::awaiting_pin::{Slotless, open_slot};
-use super::descriptors::Budget;
-use super::failure::Failure;
-use super::node::{Node, another_slot};
+use super::awaiting_pin::{StartupContext, open_slot};
+use super::descriptors::DescriptorBudget;
+use super::failure::ServerError;
+use super::node::{NodeContext, hsm_mismatch_message};
 use super::{bootstrap_files, certificate, listeners, metrics_listener};
-use crate::admin::{self, Admin, Ask, REPLACEABLE, Stage};
+use crate::admin::{self, AWAITING_REPLACEMENT, AdminRequest, AdminState, LifecycleState};
 use crate::config::Config;
 use crate::data_dir::DataDir;
-use crate::data_dir::Local;
-use crate::tls::Certificate;
+use crate::data_dir::LocalMembership;
+use crate::tls::ApiCertificate;
 
-pub(super) struct Opened {
-    pub(super) node: Node,
+pub(super) struct OpenedNode {
+    pub(super) node: NodeContext,
     /// The stored membership, if the node is already a member.
-    pub(super) local: Option<Local>,
+    pub(super) local: Option<LocalMembership>,
     pub(super) api: TcpListener,
     pub(super) peers: TcpListener,
     /// Incoming requests from the admin socket.
-    pub(super) asked: mpsc::Receiver<Ask>,
+    pub(super) requests: mpsc::Receiver<AdminRequest>,
 }
 
 /// Opens the node's resources. Returns `None` if shutdown is requested first.
 pub(super) async fn open(
     config: Config,
     stop: &CancellationToken,
-) -> Result<Option<Opened>, Failure> {
-    let budget = Budget::claim()?;
+) -> Result<Option<OpenedNode>, ServerError> {
+    let budget = DescriptorBudget::claim()?;
     let api = listeners::bind("api", &config.api).await?;
     let peers = listeners::bind("peers", &config.peers).await?;
     metrics_listener::serve(config.admin_listen, budget.metrics).await?;
-    let dir = DataDir::hold(&config.data_dir)?;
+    let dir = DataDir::lock(&config.data_dir)?;
     dir.clear_unfinished()?;
     let local = dir.read(&config.name)?;
     if local.is_none() && dir.has_replica() {
-        return Err(Failure::NoNodeFile(config.data_dir));
+        return Err(ServerError::NoNodeFile(config.data_dir));
     }
     let warnings = Warnings::default();
-    warnings.tell(Setting::OpenFiles, budget.is_advised());
+    warnings.report(WarningKind::OpenFiles, budget.check_recommended());
     let certificate = match &config.tls {
-        Some(files) => certificate::watched(files, &warnings)?,
-        None => Certificate::provisional(host(&config.api.advertise))?,
+        Some(files) => certificate::load_and_watch(files, &warnings)?,
+        None => ApiCertificate::provisional(host(&config.api.advertise))?,
     };
-    let (asks, mut asked) = mpsc::channel(4);
-    let slotless = Slotless {
+    let (asks, mut requests) = mpsc::channel(4);
+    let slotless = StartupContext {
         config: &config,
         dir: &dir,
         local: local.as_ref(),
@@ -62,7 +62,7 @@ pub(super) async fn open(
         certificate: &certificate,
         asks: &asks,
     };
-    let Some((slot, keys)) = open_slot(&slotless, &mut asked, stop).await? else {
+    let Some((slot, keys)) = open_slot(&slotless, &mut requests, stop).await? else {
         return Ok(None);
     };
 
@@ -78,48 +78,56 @@ pub(super) async fn open(
     }
     // A different HSM is not corruption, and retrying would not help, so wait for the operator.
     let (local, lost) = match local {
-        Some(local) if local.is_of(&keys.identity_spki) => (Some(local), None),
+        Some(local) if local.matches_identity(&keys.identity_spki) => (Some(local), None),
         lost => (None, lost),
     };
     let (stage, seen) = watch::channel(first_stage(&config, local.as_ref(), lost.as_ref()));
     let (name, unattended) = (config.name.clone(), config.bootstrap.is_some());
-    let admin = Admin { name, fingerprint, unattended, stage: seen, asks };
+    let admin = AdminState { name, fingerprint, unattended, stage: seen, requests: asks };
     admin::spawn(admin::socket(&config.data_dir), admin);
 
     let expect = config.bootstrap.as_ref().map(|it| it.expect.clone()).unwrap_or_default();
     let (expecting, expected) = watch::channel(expect);
     if config.bootstrap.is_some() {
-        tokio::spawn(bootstrap_files::follow(config.clone(), expecting, stop.clone()));
+        tokio::spawn(bootstrap_files::watch_expected_members(
+            config.clone(),
+            expecting,
+            stop.clone(),
+        ));
     }
-    let (dir, seams) = (Arc::new(dir), Seams::system());
-    let node = Node {
+    let (dir, environment) = (Arc::new(dir), Environment::system());
+    let node = NodeContext {
         config,
         dir,
         slot,
         keys,
         certificate,
         stage,
-        seams,
+        environment,
         lost,
         warnings,
         expected,
         budget,
     };
-    Ok(Some(Opened { node, local, api, peers, asked }))
+    Ok(Some(OpenedNode { node, local, api, peers, requests }))
 }
 
-fn first_stage(config: &Config, local: Option<&Local>, lost: Option<&Local>) -> Stage {
+fn first_stage(
+    config: &Config,
+    local: Option<&LocalMembership>,
+    lost: Option<&LocalMembership>,
+) -> LifecycleState {
     let (phase, note) = match (local, lost) {
         (Some(_), _) => ("recovering", None),
         (None, None) => ("uninitialised", None),
-        (None, Some(lost)) => (REPLACEABLE, Some(another_slot(lost))),
+        (None, Some(lost)) => (AWAITING_REPLACEMENT, Some(hsm_mismatch_message(lost))),
     };
     if let Some(note) = &note {
         warn!("{note}");
     }
     // With automatic bootstrap, hold a rolling deployment until the node has contacted its peers.
     let settled = local.is_none() && lost.is_none() && config.bootstrap.is_none();
-    Stage { phase, note, settled, ..Stage::default() }
+    LifecycleState { phase, note, settled, ..LifecycleState::default() }
 }
 
 fn host(address: &str) -> &str {

@@ -1,27 +1,28 @@
 //! The server side of `recover-access`. This node only relays the request; the leader verifies the
 //! signatures.
 
-use gateway::{Consent, Dispatcher, GatewayError, Recovery, Services};
+use gateway::{Dispatcher, GatewayError, OperatorConsent, RecoveryParameters, Services};
 use model_types::Span;
 
-use crate::admin::{NextRecovery, RecoveredToken, Refused, SignedRecovery};
+use crate::admin::{AdminError, NextRecovery, RecoveredToken, SignedRecovery};
 
-pub(super) async fn next(dispatcher: &Dispatcher<Services>) -> Result<NextRecovery, Refused> {
-    let Recovery { cluster, pinned, number } = dispatcher.next_recovery().await.map_err(refused)?;
+pub(super) async fn next(dispatcher: &Dispatcher<Services>) -> Result<NextRecovery, AdminError> {
+    let RecoveryParameters { cluster, pinned, number } =
+        dispatcher.next_recovery().await.map_err(refused)?;
     Ok(NextRecovery { lineage: pinned.lineage, cluster, number, operators: pinned.operators })
 }
 
 pub(super) async fn recover(
     dispatcher: &Dispatcher<Services>,
     SignedRecovery { statement, signatures, ttl }: SignedRecovery,
-) -> Result<RecoveredToken, Refused> {
-    let consent = Consent { statement: statement.0, signatures: signatures.0 };
+) -> Result<RecoveredToken, AdminError> {
+    let consent = OperatorConsent { statement: statement.0, signatures: signatures.0 };
     let (id, token) = dispatcher.recover_access(consent, Span(ttl.0)).await.map_err(refused)?;
     Ok(RecoveredToken { id: id.to_string(), token: token.to_string() })
 }
 
-fn refused(refusal: GatewayError) -> Refused {
-    Refused::new(match refusal {
+fn refused(refusal: GatewayError) -> AdminError {
+    AdminError::new(match refusal {
         GatewayError::Service(error) => error.to_string(),
         GatewayError::Redirect { address } => {
             format!("run this on the leader, which answers at {address}")

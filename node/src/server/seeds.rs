@@ -8,16 +8,16 @@ use cluster_service::{ClusterServices, Roster};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::data_dir::{DataDir, Local};
+use crate::data_dir::{DataDir, LocalMembership};
 
 /// How often to compare the current members with those in `node.json`.
-const KEEP: Duration = Duration::from_secs(1);
+const SYNC_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) async fn keep(
+pub(super) async fn sync_node_file(
     cluster: ClusterServices,
     roster: Arc<Roster>,
     dir: Arc<DataDir>,
-    mut local: Local,
+    mut local: LocalMembership,
     stop: CancellationToken,
 ) {
     let mut joined = false;
@@ -34,7 +34,8 @@ pub(super) async fn keep(
         }
         if let Some(seeds) = members.filter(changed) {
             let pinned = pinned.as_ref().clone();
-            let (dir, fresh) = (Arc::clone(&dir), Local { pinned, seeds, ..local.clone() });
+            let (dir, fresh) =
+                (Arc::clone(&dir), LocalMembership { pinned, seeds, ..local.clone() });
             let written = tokio::task::spawn_blocking(move || dir.write(&fresh).map(|()| fresh));
             match written.await {
                 Ok(Ok(fresh)) => local = fresh,
@@ -44,7 +45,7 @@ pub(super) async fn keep(
         }
         tokio::select! {
             () = stop.cancelled() => return,
-            () = tokio::time::sleep(KEEP) => {}
+            () = tokio::time::sleep(SYNC_INTERVAL) => {}
         }
     }
 }

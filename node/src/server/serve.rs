@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use api::RestProtocol;
-use cluster_service::{CertificateOptions, Outcast, Schedule};
+use cluster_service::{BackupSchedule, CertificateOptions, RejoinReason};
 use gateway::http::HttpServer;
 use gateway::listener::ServeOptions;
 use model_types::LongWait;
@@ -13,35 +13,35 @@ use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 use tracing::info;
 
-use super::assemble::Member;
-use super::failure::Failure;
-use super::listeners::Serving;
-use super::node::Node;
+use super::assemble::AssembledNode;
+use super::failure::ServerError;
+use super::listeners::ListenerTask;
+use super::node::NodeContext;
 use super::{admin_requests, certificate, seeds, stage};
-use crate::admin::Ask;
+use crate::admin::AdminRequest;
 use crate::commands::Sysexits;
-use crate::config::Backup;
+use crate::config::BackupConfig;
 
 /// How long a removed node keeps running before it exits, so that monitoring can see its status.
-const SHOWN_REMOVED: LongWait = LongWait::from_secs(10);
+const REMOVED_EXIT_DELAY: LongWait = LongWait::from_secs(10);
 
 /// The reason for a shutdown that was not caused by an error.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Stopped {
-    Told,
+pub(super) enum StopReason {
+    Requested,
     /// The HSM is being replaced: restart to open the new one.
     Replaced,
     /// The node was removed from the cluster: restart and join again.
     Removed,
     /// The cluster's bootstrap was abandoned: restart with an empty data directory.
-    Stillborn,
+    BootstrapAbandoned,
     /// The node was removed, and cannot rejoin without an operator.
-    ShutOut(&'static str),
+    RemovedPermanently(&'static str),
 }
 
 /// The API listener and background tasks of a serving member.
-pub(super) struct Running {
-    pub(super) api: Serving,
+pub(super) struct RunningTasks {
+    pub(super) api: ListenerTask,
     pub(super) loops: JoinSet<()>,
     pub(super) loops_stop: CancellationToken,
     pub(super) cluster_loops: Vec<JoinHandle<()>>,
@@ -49,44 +49,54 @@ pub(super) struct Running {
     pub(super) ending: watch::Sender<bool>,
 }
 
-pub(super) fn serve(node: &Node, member: &Member, api: TcpListener) -> Result<Running, Failure> {
-    let Member { local, roster, keys, cluster, gateway, router, .. } = member;
+pub(super) fn serve(
+    node: &NodeContext,
+    member: &AssembledNode,
+    api: TcpListener,
+) -> Result<RunningTasks, ServerError> {
+    let AssembledNode { local, roster, keys, cluster, gateway, router, .. } = member;
     let (ending, ended) = watch::channel(false);
     let cluster_loops = cluster.run(&options(node), &ended);
 
     let (mut loops, loops_stop) = (JoinSet::new(), CancellationToken::new());
     let (keys, stop) = (keys.clone(), loops_stop.clone());
     loops.spawn(async move {
-        stop.run_until_cancelled_owned(keys.keep()).await;
+        stop.run_until_cancelled_owned(keys.run_maintenance()).await;
     });
     let (access, stop) = (member.access.clone(), loops_stop.clone());
     loops.spawn(async move {
-        stop.run_until_cancelled_owned(access.keep()).await;
+        stop.run_until_cancelled_owned(access.run_background_tasks()).await;
     });
     let (warnings, stop) = (node.warnings.clone(), loops_stop.clone());
     let warn = move |trouble: Option<&str>| {
-        warnings.tell(cluster_service::Setting::Audit, trouble.map_or(Ok(()), Err));
+        warnings.report(cluster_service::WarningKind::Audit, trouble.map_or(Ok(()), Err));
     };
-    let ledger = member.ledger.clone().keep(Box::new(warn));
+    let ledger = member.audit.clone().run_background_tasks(Box::new(warn));
     loops.spawn(async move {
         stop.run_until_cancelled_owned(ledger).await;
     });
     if node.config.tls.is_none() {
         let (certificates, stop) = (cluster.certificates.clone(), loops_stop.clone());
         let (files, certificate) = (node.dir.certificate(), node.certificate.clone());
-        loops.spawn(certificate::take_up(certificates, files, certificate, stop));
+        loops.spawn(certificate::install_issued(certificates, files, certificate, stop));
     }
     let (roster, dir) = (Arc::clone(roster), Arc::clone(&node.dir));
-    loops.spawn(seeds::keep(cluster.clone(), roster, dir, local.clone(), loops_stop.clone()));
-    loops.spawn(stage::keep(
+    loops.spawn(seeds::sync_node_file(
+        cluster.clone(),
+        roster,
+        dir,
+        local.clone(),
+        loops_stop.clone(),
+    ));
+    loops.spawn(stage::publish_status(
         cluster.clone(),
         node.config.peers.advertise.clone(),
         node.stage.clone(),
         loops_stop.clone(),
     ));
 
-    let (stop, asked) = (CancellationToken::new(), gateway.dispatcher().clone());
-    let tls = node.certificate.server_config(move || asked.wants_certificates())?;
+    let (stop, requests) = (CancellationToken::new(), gateway.dispatcher().clone());
+    let tls = node.certificate.server_config(move || requests.wants_certificates())?;
     let stopped = stop.clone().cancelled_owned();
     let options = ServeOptions {
         idle_timeout: node.config.api_idle_timeout,
@@ -97,41 +107,45 @@ pub(super) fn serve(node: &Node, member: &Member, api: TcpListener) -> Result<Ru
     let server = Arc::new(HttpServer::new(router.clone(), protocol, &options));
     let answering =
         gateway::listener::serve(api, tls, server, Arc::new(gateway.clone()), stopped, options);
-    let api = Serving { stop, task: tokio::spawn(answering) };
+    let api = ListenerTask { stop, task: tokio::spawn(answering) };
     info!(node = %local.node, cluster = %local.cluster, "serving");
-    Ok(Running { api, loops, loops_stop, cluster_loops, ending })
+    Ok(RunningTasks { api, loops, loops_stop, cluster_loops, ending })
 }
 
-fn options(node: &Node) -> cluster_service::Options {
+fn options(node: &NodeContext) -> cluster_service::TaskOptions {
     let certificate = node
         .config
         .tls
         .is_none()
-        .then(|| CertificateOptions { current_pem: certificate::kept(node) });
+        .then(|| CertificateOptions { current_pem: certificate::load_saved(node) });
     let schedule = node.config.backup.clone().map(|backup| {
-        let Backup { interval, folder, keep, recipients, audit } = backup;
-        Schedule { interval, folder, keep, recipients, audit }
+        let BackupConfig { interval, folder, keep, recipients, audit } = backup;
+        BackupSchedule { interval, folder, keep, recipients, audit }
     });
-    cluster_service::Options { schedule, election_max: node.config.raft.election_max, certificate }
+    cluster_service::TaskOptions {
+        schedule,
+        election_max: node.config.raft.election_max,
+        certificate,
+    }
 }
 
 /// Waits until the server must stop, and returns the reason.
-pub(super) async fn until_ended(
-    node: &Node,
-    Member { replica, cluster, gateway, .. }: &Member,
-    asked: mpsc::Receiver<Ask>,
+pub(super) async fn wait_for_stop(
+    node: &NodeContext,
+    AssembledNode { replica, cluster, gateway, .. }: &AssembledNode,
+    requests: mpsc::Receiver<AdminRequest>,
     Sysexits { sysexits }: Sysexits,
     stop: &CancellationToken,
-) -> Result<Stopped, Failure> {
+) -> Result<StopReason, ServerError> {
     Ok(tokio::select! {
-        () = stop.cancelled() => Stopped::Told,
-        () = admin_requests::answer(asked, &node.slot, replica, cluster, gateway.dispatcher()) => Stopped::Replaced,
-        outcast = cluster.outcasts.wait() => match outcast {
-            Outcast::Removed => Stopped::Removed,
-            Outcast::Stillborn => Stopped::Stillborn,
+        () = stop.cancelled() => StopReason::Requested,
+        () = admin_requests::handle_requests(requests, &node.slot, replica, cluster, gateway.dispatcher()) => StopReason::Replaced,
+        removal = cluster.removal_detector.wait() => match removal {
+            RejoinReason::Removed => StopReason::Removed,
+            RejoinReason::BootstrapFailed => StopReason::BootstrapAbandoned,
         },
-        why = cluster.condition.stays_removed(SHOWN_REMOVED.duration()), if sysexits => Stopped::ShutOut(why),
+        why = cluster.condition.wait_until_removed_for(REMOVED_EXIT_DELAY.duration()), if sysexits => StopReason::RemovedPermanently(why),
         // A fatal replica error stops the server without a drain.
-        why = replica.fatal() => return Err(Failure::Fatal(why)),
+        why = replica.fatal() => return Err(ServerError::Fatal(why)),
     })
 }

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use cluster_service::{Setting, Warnings};
+use cluster_service::{WarningKind, Warnings};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -11,11 +11,11 @@ use tracing::{info, warn};
 
 use crate::config::Config;
 use crate::logging;
-use crate::tls::Certificate;
+use crate::tls::ApiCertificate;
 
 /// Further signals that trigger a shutdown, by Linux number: QUIT, XCPU (CPU limit nearly reached)
 /// and PWR.
-const END: [i32; 3] = [3, 24, 30];
+const SHUTDOWN_SIGNALS: [i32; 3] = [3, 24, 30];
 /// Signals that are ignored because by default they would kill the process: HUP (until reloading is
 /// set up), USR1, USR2, ALRM, STKFLT, XFSZ (the write returns an error instead), VTALRM, PROF and
 /// IO.
@@ -24,7 +24,7 @@ const REAL_TIME: std::ops::RangeInclusive<i32> = 34..=64;
 
 pub(super) fn end_on_signals(stop: &CancellationToken) -> io::Result<()> {
     let end = [SignalKind::interrupt(), SignalKind::terminate()];
-    for kind in end.into_iter().chain(END.map(SignalKind::from_raw)) {
+    for kind in end.into_iter().chain(SHUTDOWN_SIGNALS.map(SignalKind::from_raw)) {
         let mut signal = signal(kind)?;
         let stop = stop.clone();
         tokio::spawn(async move {
@@ -42,9 +42,9 @@ pub(super) fn end_on_signals(stop: &CancellationToken) -> io::Result<()> {
 
 /// Raises a status warning while log lines are being lost.
 pub(super) async fn watch_log(warnings: Warnings, stop: CancellationToken) {
-    const LOOK: Duration = Duration::from_secs(2);
-    while stop.run_until_cancelled(sleep(LOOK)).await.is_some() {
-        warnings.tell(Setting::LogFile, logging::trouble().map_or(Ok(()), Err));
+    const POLL_INTERVAL: Duration = Duration::from_secs(2);
+    while stop.run_until_cancelled(sleep(POLL_INTERVAL)).await.is_some() {
+        warnings.report(WarningKind::LogFile, logging::write_error().map_or(Ok(()), Err));
     }
 }
 
@@ -52,14 +52,14 @@ pub(super) async fn watch_log(warnings: Warnings, stop: CancellationToken) {
 /// settings need a restart.
 pub(super) fn reload_on_hangup(
     config: Config,
-    certificate: Certificate,
+    certificate: ApiCertificate,
     warnings: Warnings,
 ) -> io::Result<()> {
     let mut hangup = signal(SignalKind::hangup())?;
     tokio::spawn(async move {
         while hangup.recv().await.is_some() {
             // If reopening fails, logging continues in the old file.
-            warnings.tell(Setting::LogFile, logging::reopen());
+            warnings.report(WarningKind::LogFile, logging::reopen());
             match Config::read(&config.file) {
                 Ok(now) => match logging::set_level(&now.log.level) {
                     Ok(()) => info!(level = now.log.level, "reloaded"),
@@ -69,7 +69,7 @@ pub(super) fn reload_on_hangup(
             }
             if let Some(files) = &config.tls {
                 let replaced = certificate.replace_from_files(&files.certificate, &files.key);
-                warnings.tell(Setting::Tls, replaced);
+                warnings.report(WarningKind::Tls, replaced);
             }
         }
     });

@@ -8,17 +8,17 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::admin::Stage;
+use crate::admin::LifecycleState;
 
 /// If an admitted node hears from no leader within this time, its peer address is probably
 /// unreachable.
-const SILENCE: LongWait = LongWait::from_secs(8);
+const LEADER_CONTACT_TIMEOUT: LongWait = LongWait::from_secs(8);
 
 /// Keeps the status reported on the admin socket up to date.
-pub(super) async fn keep(
+pub(super) async fn publish_status(
     cluster: ClusterServices,
     peer_address: String,
-    stage: watch::Sender<Stage>,
+    stage: watch::Sender<LifecycleState>,
     stop: CancellationToken,
 ) {
     let (mut leader, began) = (cluster.leadership.watch(), Instant::now());
@@ -32,9 +32,9 @@ pub(super) async fn keep(
         };
         let unreached = health.phase == Phase::Joining
             && health.leader.is_none()
-            && began.elapsed() > SILENCE.duration();
-        let note = cluster.condition.outside().map(str::to_owned);
-        let note = note.or_else(|| cluster.condition.doubt()).or_else(|| {
+            && began.elapsed() > LEADER_CONTACT_TIMEOUT.duration();
+        let note = cluster.condition.exclusion_reason().map(str::to_owned);
+        let note = note.or_else(|| cluster.condition.fence_reason()).or_else(|| {
             unreached.then(|| {
                 format!(
                     "admitted, and no member has reached this node at {peer_address} yet: check \
@@ -46,7 +46,7 @@ pub(super) async fn keep(
         let ready = cluster.condition.is_ready();
         let node_id = Some(health.node_id.0);
         let removed = health.removed;
-        stage.send_replace(Stage { phase, node_id, note, settled: false, ready, removed });
+        stage.send_replace(LifecycleState { phase, node_id, note, settled: false, ready, removed });
         tokio::select! {
             () = stop.cancelled() => return,
             changed = leader.changed() => if changed.is_err() { return },

@@ -17,30 +17,30 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use wire::{Code, Health, HsmKind, HsmSlot, HsmState, Phase, Problem};
 
-use super::failure::Failure;
-use super::listeners::{Serving, second_handle};
-use crate::admin::{AWAITING_PIN, Stage};
-use crate::config::Proxies;
-use crate::tls::Certificate;
+use super::failure::ServerError;
+use super::listeners::{ListenerTask, duplicate_listener};
+use crate::admin::{AWAITING_PIN, LifecycleState};
+use crate::config::ProxyConfig;
+use crate::tls::ApiCertificate;
 
 #[derive(Clone)]
-pub(super) struct Waiting {
+pub(super) struct StartupApi {
     pub(super) kind: HsmKind,
     /// The HSM slot, or `None` until it is open.
     pub(super) slot: Option<Slot>,
-    pub(super) stage: watch::Receiver<Stage>,
+    pub(super) stage: watch::Receiver<LifecycleState>,
     pub(super) connections_max: usize,
 }
 
-impl Waiting {
+impl StartupApi {
     /// Serves on a duplicate of the listener, so that the socket stays open for the full API.
     pub(super) fn serve(
         self,
         api: &TcpListener,
-        certificate: &Certificate,
-        proxies: &Proxies,
-    ) -> Result<Serving, Failure> {
-        let (tls, listener) = (certificate.server_config(|| false)?, second_handle(api)?);
+        certificate: &ApiCertificate,
+        proxies: &ProxyConfig,
+    ) -> Result<ListenerTask, ServerError> {
+        let (tls, listener) = (certificate.server_config(|| false)?, duplicate_listener(api)?);
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
         let options = ServeOptions {
@@ -56,7 +56,7 @@ impl Waiting {
             stopped,
             options,
         ));
-        Ok(Serving { stop, task })
+        Ok(ListenerTask { stop, task })
     }
 
     fn router(self) -> Router {
@@ -70,12 +70,12 @@ impl Waiting {
     }
 }
 
-async fn settled(State(waiting): State<Waiting>) -> StatusCode {
+async fn settled(State(waiting): State<StartupApi>) -> StatusCode {
     if waiting.stage.borrow().settled { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }
 
-async fn health(State(Waiting { kind, slot, stage, .. }): State<Waiting>) -> Response {
-    let Stage { phase, node_id, .. } = stage.borrow().clone();
+async fn health(State(StartupApi { kind, slot, stage, .. }): State<StartupApi>) -> Response {
+    let LifecycleState { phase, node_id, .. } = stage.borrow().clone();
     let phase = match phase {
         "joining" => Phase::Joining,
         "awaiting_approval" => Phase::AwaitingApproval,
@@ -98,7 +98,7 @@ async fn health(State(Waiting { kind, slot, stage, .. }): State<Waiting>) -> Res
     (StatusCode::SERVICE_UNAVAILABLE, Json(health)).into_response()
 }
 
-async fn no_leader(State(waiting): State<Waiting>) -> Response {
+async fn no_leader(State(waiting): State<StartupApi>) -> Response {
     let why = if waiting.stage.borrow().phase == AWAITING_PIN {
         "this node waits for the PIN of its HSM slot"
     } else {

@@ -14,39 +14,39 @@ use secrecy::SecretString;
 
 use crate::secret_file;
 
-pub(crate) struct Pin {
+pub(crate) struct TokenPin {
     pub(crate) pin: SecretString,
     /// Whether the node generated this PIN itself.
     pub(crate) own: bool,
 }
 
-pub(crate) fn of_token(
+pub(crate) fn resolve(
     token: &Path,
     configured: &Path,
     own: Option<&Path>,
-) -> Result<Pin, OpenError> {
-    let Some(own) = own else { return Ok(Pin { pin: read(token, configured)?, own: false }) };
+) -> Result<TokenPin, OpenError> {
+    let Some(own) = own else { return Ok(TokenPin { pin: read(token, configured)?, own: false }) };
     if configured.exists() {
         let pin = read(token, configured)?;
         if own.exists() {
-            take_over(token, own, &pin)?;
+            switch_to_configured(token, own, &pin)?;
         }
-        return Ok(Pin { pin, own: false });
+        return Ok(TokenPin { pin, own: false });
     }
     if !own.exists() {
         if token.exists() {
             let reason = "it is missing, but the token exists and opens only with its original PIN";
             return Err(OpenError::PinFile { path: configured.into(), reason: reason.into() });
         }
-        make(own)?;
+        generate(own)?;
     }
-    Ok(Pin { pin: read_pin(own)?, own: true })
+    Ok(TokenPin { pin: read_pin(own)?, own: true })
 }
 
 /// Reads the configured PIN. Version 0.1 treated a byte-order mark as part of the PIN, so that form
 /// is still used if the token needs it.
 fn read(token: &Path, configured: &Path) -> Result<SecretString, OpenError> {
-    let PinFile { pin, older } = PinFile::read(configured)?;
+    let PinFile { pin, legacy_pin: older } = PinFile::read(configured)?;
     let Some(older) = older.filter(|_| token.exists()) else { return pin };
     if pin.as_ref().is_ok_and(|pin| check_pin(token, pin).is_ok())
         || check_pin(token, &older).is_err()
@@ -63,7 +63,7 @@ fn read(token: &Path, configured: &Path) -> Result<SecretString, OpenError> {
 
 /// Re-encrypts the token under the configured PIN and deletes the generated one. Safe to repeat
 /// after a crash.
-fn take_over(token: &Path, own: &Path, pin: &SecretString) -> Result<(), OpenError> {
+fn switch_to_configured(token: &Path, own: &Path, pin: &SecretString) -> Result<(), OpenError> {
     if token.exists() {
         match change_pin(token.into(), &read_pin(own)?, pin) {
             Ok(()) => tracing::info!("the token is sealed under the configured PIN"),
@@ -76,7 +76,7 @@ fn take_over(token: &Path, own: &Path, pin: &SecretString) -> Result<(), OpenErr
         .map_err(|error| OpenError::PinFile { path: own.into(), reason: error.to_string() })
 }
 
-fn make(own: &Path) -> Result<(), OpenError> {
+fn generate(own: &Path) -> Result<(), OpenError> {
     let failed = |reason: String| OpenError::PinFile { path: own.into(), reason };
     let pin = SecretBytes::random(24).map_err(|error| failed(error.to_string()))?;
     let text = pin.expose(|bytes| zeroize::Zeroizing::new(hex::encode(bytes)));
@@ -96,7 +96,7 @@ fn make(own: &Path) -> Result<(), OpenError> {
 
 #[cfg(test)]
 mod tests {
-    use hsm::{Options, Slot, TokenConfig};
+    use hsm::{PoolOptions, Slot, TokenConfig};
     use secrecy::ExposeSecret;
 
     use super::*;
@@ -104,7 +104,7 @@ mod tests {
     /// Opens the token with `pin` and returns its serial number.
     async fn serial(token: &Path, pin: SecretString) -> String {
         let config = TokenConfig::Embedded { path: token.into(), pin };
-        let slot = Slot::open(config, Options::default()).unwrap();
+        let slot = Slot::open(config, PoolOptions::default()).unwrap();
         let serial = slot.info().serial;
         slot.close().await;
         serial
@@ -117,14 +117,14 @@ mod tests {
         for text in ["\u{feff}1234\r\n", "\n1234", "a\0b\0"] {
             fs::write(&configured, text).unwrap();
             let first = serial(&token, text.trim_end_matches(['\r', '\n']).to_owned().into()).await;
-            let pin = of_token(&token, &configured, None).unwrap().pin;
+            let pin = resolve(&token, &configured, None).unwrap().pin;
             assert_eq!(serial(&token, pin).await, first, "{text:?}");
             fs::remove_file(&token).unwrap();
         }
         // The byte-order mark is stripped for a new token, and also when neither form opens an
         // existing one.
         fs::write(&configured, "\u{feff}1234\r\n").unwrap();
-        let pin = || of_token(&token, &configured, None).unwrap().pin;
+        let pin = || resolve(&token, &configured, None).unwrap().pin;
         assert_eq!(pin().expose_secret(), "1234");
         serial(&token, "another".to_owned().into()).await;
         assert_eq!(pin().expose_secret(), "1234");
@@ -135,7 +135,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let [token, configured, own] =
             ["token", "secret-pin", "pin"].map(|name| dir.path().join(name));
-        let pin = || of_token(&token, &configured, Some(&own));
+        let pin = || resolve(&token, &configured, Some(&own));
 
         let made = pin().unwrap();
         assert!(made.own);
@@ -161,6 +161,6 @@ mod tests {
         let refused = pin().err().unwrap().to_string();
         assert!(refused.contains("the token exists"), "{refused}");
         assert!(!own.exists() && token.exists());
-        assert!(of_token(&token, &configured, None).is_err());
+        assert!(resolve(&token, &configured, None).is_err());
     }
 }

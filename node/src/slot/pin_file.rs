@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::config::{Config, Token};
 
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct PinFileWatch {
     /// The PIN file, or `None` if the PIN is entered on the device.
@@ -27,15 +27,15 @@ impl PinFileWatch {
             Token::Pkcs11 { pin: PinSource::Protected, .. } => None,
         };
         let mut watch = Self { path, seen: None };
-        watch.seen = watch.look();
+        watch.seen = watch.digest();
         watch
     }
 
     /// Waits until the PIN file's content changes.
     pub(crate) async fn changed(&mut self) {
         loop {
-            sleep(LOOK).await;
-            let now = self.look();
+            sleep(POLL_INTERVAL).await;
+            let now = self.digest();
             if now != self.seen {
                 self.seen = now;
                 return;
@@ -43,7 +43,7 @@ impl PinFileWatch {
         }
     }
 
-    fn look(&self) -> Option<[u8; 32]> {
+    fn digest(&self) -> Option<[u8; 32]> {
         let bytes = files::read(self.path.as_ref()?).ok()?;
         Some(sha256(&bytes))
     }

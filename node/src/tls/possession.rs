@@ -15,9 +15,9 @@ use rustls_pki_types::{CertificateDer, UnixTime};
 use x509_parser::x509::SubjectPublicKeyInfo;
 
 #[derive(Debug)]
-pub(super) struct Possession(pub(super) WebPkiSupportedAlgorithms);
+pub(super) struct PossessionVerifier(pub(super) WebPkiSupportedAlgorithms);
 
-impl ClientCertVerifier for Possession {
+impl ClientCertVerifier for PossessionVerifier {
     fn client_auth_mandatory(&self) -> bool {
         false
     }
@@ -42,7 +42,7 @@ impl ClientCertVerifier for Possession {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let Some(key) = key_of_unusual(certificate) else {
+        let Some(key) = fallback_public_key(certificate) else {
             return verify_tls12_signature(message, certificate, signed, &self.0);
         };
         let key = &key.subject_public_key.data;
@@ -61,7 +61,7 @@ impl ClientCertVerifier for Possession {
         certificate: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        match key_of_unusual(certificate) {
+        match fallback_public_key(certificate) {
             Some(key) => {
                 verify_tls13_signature_with_raw_key(message, &key.raw.into(), signed, &self.0)
             }
@@ -76,7 +76,9 @@ impl ClientCertVerifier for Possession {
 
 /// Extracts the public key from a certificate that rustls cannot parse: X.509 version 1, or one
 /// with an unknown critical extension.
-fn key_of_unusual<'a>(certificate: &'a CertificateDer<'a>) -> Option<SubjectPublicKeyInfo<'a>> {
+fn fallback_public_key<'a>(
+    certificate: &'a CertificateDer<'a>,
+) -> Option<SubjectPublicKeyInfo<'a>> {
     ParsedCertificate::try_from(certificate).err()?;
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
     Some(parsed.tbs_certificate.subject_pki)

@@ -22,7 +22,7 @@ fn a_chain_ends_with_the_first_of_its_certificates() {
 }
 
 /// Pairs a certificate for `owner`'s key with `signer`'s private key, which may not match.
-fn shown(owner: &KeyPair, signer: &KeyPair, is_unusual: bool) -> CertifiedKey {
+fn client_identity(owner: &KeyPair, signer: &KeyPair, is_unusual: bool) -> CertifiedKey {
     let mut params = CertificateParams::new(["client".to_owned()]).unwrap();
     let mut extension = CustomExtension::from_oid_content(&[2, 999, 1], vec![5, 0]);
     extension.set_criticality(is_unusual);
@@ -33,7 +33,7 @@ fn shown(owner: &KeyPair, signer: &KeyPair, is_unusual: bool) -> CertifiedKey {
 }
 
 fn client(
-    server: &Certificate,
+    server: &ApiCertificate,
     version: &'static SupportedProtocolVersion,
     shown: Option<CertifiedKey>,
 ) -> TlsConnector {
@@ -65,14 +65,15 @@ async fn received(server: ServerConfig, client: &TlsConnector) -> Option<usize> 
 
 #[tokio::test]
 async fn a_client_shows_any_certificate_whose_key_it_has_or_none() {
-    let server = Certificate::provisional("n1").unwrap();
+    let server = ApiCertificate::provisional("n1").unwrap();
     let tls = server.server_config(|| true).unwrap();
     let (own, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
     for version in [&TLS12, &TLS13] {
         assert_eq!(received(tls(), &client(&server, version, None)).await, Some(0));
         for is_unusual in [false, true] {
             for (signer, expected) in [(&own, Some(1)), (&other, None)] {
-                let client = client(&server, version, Some(shown(&own, signer, is_unusual)));
+                let client =
+                    client(&server, version, Some(client_identity(&own, signer, is_unusual)));
                 assert_eq!(received(tls(), &client).await, expected, "{version:?} {is_unusual}");
             }
         }
@@ -81,11 +82,11 @@ async fn a_client_shows_any_certificate_whose_key_it_has_or_none() {
 
 #[tokio::test]
 async fn a_client_is_asked_once_certificates_are_wanted_though_it_could_resume() {
-    let (server, key) = (Certificate::provisional("n1").unwrap(), KeyPair::generate().unwrap());
+    let (server, key) = (ApiCertificate::provisional("n1").unwrap(), KeyPair::generate().unwrap());
     for version in [&TLS12, &TLS13] {
         let wanted = AtomicBool::new(false);
         let tls = server.server_config(|| wanted.load(Relaxed)).unwrap();
-        let client = client(&server, version, Some(shown(&key, &key, false)));
+        let client = client(&server, version, Some(client_identity(&key, &key, false)));
         assert_eq!(received(tls(), &client).await, Some(0));
         wanted.store(true, Relaxed);
         for _ in 0..2 {

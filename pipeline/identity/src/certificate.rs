@@ -14,7 +14,7 @@ use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, VerifiedPath};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::time::ASN1Time;
 
-use crate::error::{Refused, Unfit};
+use crate::error::{CredentialError, IssuerConfigError};
 use crate::name_constraints::{self, MaskedCertificate, UnmaskingAlgorithm, unmask};
 use crate::names;
 use crate::subject::{Identity, groups_of};
@@ -25,18 +25,18 @@ pub fn verify_chain(
     rules: &CertificateRules,
     patterns: &GroupPatterns,
     now: Time,
-) -> Result<Identity, Refused> {
+) -> Result<Identity, CredentialError> {
     let bytes: usize = chain.iter().map(Vec::len).sum();
     if !(1..=CLIENT_CHAIN_MAX).contains(&chain.len()) || bytes > CLIENT_CHAIN_BYTES_MAX {
-        return Err(Refused::ChainSize);
+        return Err(CredentialError::ChainSize);
     }
-    let valid = path(&chain[0][..].into(), &chain[1..], &rules.roots, now)?;
+    let valid = verify_path(&chain[0][..].into(), &chain[1..], &rules.roots, now)?;
     if now >= valid.end {
-        return Err(Refused::Expired);
+        return Err(CredentialError::Expired);
     }
 
-    let leaf = parse(&chain[0]).ok_or(Refused::Malformed)?;
-    let usage = leaf.key_usage().map_err(|_| Refused::Malformed)?.map(|it| it.value);
+    let leaf = parse(&chain[0]).ok_or(CredentialError::Malformed)?;
+    let usage = leaf.key_usage().map_err(|_| CredentialError::Malformed)?.map(|it| it.value);
     let is_misused = usage.is_some_and(|usage| {
         // A SPIFFE leaf certificate must not be able to sign certificates or CRLs (X509-SVID,
         // section 5.2).
@@ -44,9 +44,9 @@ pub fn verify_chain(
         !usage.digital_signature() || (is_signer && rules.trust_domain.is_some())
     });
     if is_misused {
-        return Err(Refused::Usage);
+        return Err(CredentialError::Usage);
     }
-    let subject = names::subject(&leaf, rules).ok_or(Refused::Subject)?;
+    let subject = names::subject(&leaf, rules).ok_or(CredentialError::Subject)?;
     Ok(Identity {
         groups: groups_of(&subject, Vec::new(), patterns)?,
         subject,
@@ -59,29 +59,34 @@ pub fn verify_chain(
 }
 
 /// Checks that a certificate can be used as a trusted root. It need not be self-signed.
-pub fn check_root(der: &[u8]) -> Result<(), Unfit> {
+pub fn check_root(der: &[u8]) -> Result<(), IssuerConfigError> {
     root(der).map(drop)
 }
 
-fn root(der: &[u8]) -> Result<(TrustAnchor<'static>, X509Certificate<'_>), Unfit> {
+fn root(der: &[u8]) -> Result<(TrustAnchor<'static>, X509Certificate<'_>), IssuerConfigError> {
     let masked = MaskedCertificate::new(der).masked.into();
     let anchor = webpki::anchor_from_trusted_cert(&masked).map(|anchor| anchor.to_owned());
-    let (anchor, certificate) = anchor.ok().zip(parse(der)).ok_or(Unfit::NoCertificate)?;
-    if may_sign(&certificate, 0) { Ok((anchor, certificate)) } else { Err(Unfit::NoAuthority) }
+    let (anchor, certificate) =
+        anchor.ok().zip(parse(der)).ok_or(IssuerConfigError::InvalidCertificate)?;
+    if may_sign(&certificate, 0) {
+        Ok((anchor, certificate))
+    } else {
+        Err(IssuerConfigError::NotCa)
+    }
 }
 
 /// Builds a certificate path and returns the period in which all of its certificates are valid.
 ///
 /// webpki rejects CA certificates as leaves, and encodings other than DER. It ignores key usages
 /// and the root's dates and path length, so those are checked here.
-fn path(
+fn verify_path(
     leaf: &CertificateDer<'_>,
     intermediates: &[Vec<u8>],
     roots: &[Vec<u8>],
     now: Time,
-) -> Result<Range<Time>, Refused> {
+) -> Result<Range<Time>, CredentialError> {
     let end_entity = EndEntityCert::try_from(leaf)
-        .map_err(|error| cause(&error).unwrap_or(Refused::Malformed))?;
+        .map_err(|error| map_webpki_error(&error).unwrap_or(CredentialError::Malformed))?;
     let mut roots: Vec<_> = roots.iter().filter_map(|der| root(der).ok()).collect();
     roots.retain(|(_, root)| validity(root).contains(&now));
     // If a root was renewed, prefer the certificate that expires last.
@@ -114,7 +119,9 @@ fn path(
         None,
         Some(&|path| check(path).map(drop)),
     );
-    found.and_then(|path| check(&path)).map_err(|error| cause(&error).unwrap_or(Refused::Chain))
+    found
+        .and_then(|path| check(&path))
+        .map_err(|error| map_webpki_error(&error).unwrap_or(CredentialError::Chain))
 }
 
 /// The checks that webpki leaves out. `path` begins with the leaf and ends with the root.
@@ -131,16 +138,16 @@ fn check_path(path: &[X509Certificate<'_>]) -> Result<Range<Time>, webpki::Error
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other errors tell an admin no more")]
-fn cause(error: &webpki::Error) -> Option<Refused> {
+fn map_webpki_error(error: &webpki::Error) -> Option<CredentialError> {
     use webpki::Error;
     Some(match error {
-        Error::CertExpired { .. } => Refused::Expired,
-        Error::CertNotValidYet { .. } => Refused::Early,
-        Error::UnsupportedCertVersion => Refused::Version1,
-        Error::UnsupportedCriticalExtension => Refused::CriticalExtension,
-        Error::NameConstraintViolation => Refused::NameConstraint,
-        Error::CaUsedAsEndEntity | Error::RequiredEkuNotFoundContext(_) => Refused::Usage,
-        Error::UnsupportedSignatureAlgorithmContext(_) => Refused::Algorithm,
+        Error::CertExpired { .. } => CredentialError::Expired,
+        Error::CertNotValidYet { .. } => CredentialError::NotYetValid,
+        Error::UnsupportedCertVersion => CredentialError::Version1,
+        Error::UnsupportedCriticalExtension => CredentialError::CriticalExtension,
+        Error::NameConstraintViolation => CredentialError::NameConstraint,
+        Error::CaUsedAsEndEntity | Error::RequiredEkuNotFoundContext(_) => CredentialError::Usage,
+        Error::UnsupportedSignatureAlgorithmContext(_) => CredentialError::Algorithm,
         _ => return None,
     })
 }

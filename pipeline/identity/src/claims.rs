@@ -6,7 +6,7 @@ use model_types::issuer::{GroupPatterns, JwtOptions, JwtRules};
 use model_types::{Span, Time};
 use serde_json::Value;
 
-use crate::error::Refused;
+use crate::error::CredentialError;
 use crate::json;
 use crate::subject::{Identity, groups_of, matches};
 
@@ -19,9 +19,9 @@ pub(crate) fn identity(
     options: &JwtOptions,
     patterns: &GroupPatterns,
     now: Time,
-) -> Result<Identity, Refused> {
-    if !json::texts(&claims["aud"]).any(|audience| rules.audiences.contains(audience)) {
-        return Err(Refused::Audience);
+) -> Result<Identity, CredentialError> {
+    if !json::strings(&claims["aud"]).any(|audience| rules.audiences.contains(audience)) {
+        return Err(CredentialError::Audience);
     }
     let (issued_at, expires_at) = (time(claims, "iat")?, time(claims, "exp")?);
     let begins_at =
@@ -30,15 +30,15 @@ pub(crate) fn identity(
     let session_until = issued_at.plus(rules.max_age);
     let oldest_at = session_until.plus(LEEWAY);
     if now >= expires_at.plus(LEEWAY) {
-        return Err(Refused::Expired);
+        return Err(CredentialError::Expired);
     }
     if now < valid_from {
-        return Err(Refused::Early);
+        return Err(CredentialError::NotYetValid);
     }
     // Providers issue tokens that last up to a day, so `max_age` limits how long a stolen token
     // works.
     if now > oldest_at {
-        return Err(Refused::TooOld);
+        return Err(CredentialError::TooOld);
     }
 
     let subject = subject(claims, rules, options)?;
@@ -49,7 +49,7 @@ pub(crate) fn identity(
     Ok(Identity {
         subject: subject.to_owned(),
         groups: groups_of(subject, claimed, patterns)?,
-        mfa: json::texts(&claims["amr"]).any(|method| rules.mfa_amr.contains(method))
+        mfa: json::strings(&claims["amr"]).any(|method| rules.mfa_amr.contains(method))
             || claims["acr"].as_str().is_some_and(|class| rules.mfa_acr.contains(class)),
         issued_at,
         valid_from,
@@ -59,9 +59,12 @@ pub(crate) fn identity(
 }
 
 /// Parses a time claim: seconds since the Unix epoch, optionally with a fraction.
-pub(crate) fn time(claims: &Value, name: &'static str) -> Result<Time, Refused> {
+pub(crate) fn time(claims: &Value, name: &'static str) -> Result<Time, CredentialError> {
     let since = claims[name].as_f64().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    since.and_then(|since| since.as_millis().try_into().ok()).map(Time).ok_or(Refused::Claim(name))
+    since
+        .and_then(|since| since.as_millis().try_into().ok())
+        .map(Time)
+        .ok_or(CredentialError::Claim(name))
 }
 
 /// Looks up a claim by name, by a dotted path such as `realm_access.roles`, or by a JSON pointer.
@@ -84,21 +87,25 @@ fn subject<'a>(
     claims: &'a Value,
     rules: &JwtRules,
     options: &JwtOptions,
-) -> Result<&'a str, Refused> {
-    let subject = claim(claims, &rules.subject_claim).as_str().ok_or(Refused::Subject)?;
+) -> Result<&'a str, CredentialError> {
+    let subject = claim(claims, &rules.subject_claim).as_str().ok_or(CredentialError::Subject)?;
     let is_verified = match claims.get("email_verified") {
         // Some providers send `email_verified` as a string.
         Some(flag) => flag == true || flag == "true",
         None => options.require_verified_email != Some(true),
     };
     if rules.has_email_subject() && !is_verified {
-        Err(Refused::UnverifiedEmail)
+        Err(CredentialError::UnverifiedEmail)
     } else {
         Ok(subject)
     }
 }
 
-fn groups(claims: &Value, name: &str, options: &JwtOptions) -> Result<Vec<String>, Refused> {
+fn groups(
+    claims: &Value,
+    name: &str,
+    options: &JwtOptions,
+) -> Result<Vec<String>, CredentialError> {
     let claimed = claim(claims, name);
     // If a user has too many groups for a token, providers send a reference (OIDC Core, section
     // 5.6.2) or Entra ID's `hasgroups` instead. This must not be treated as having no groups.
@@ -106,13 +113,13 @@ fn groups(claims: &Value, name: &str, options: &JwtOptions) -> Result<Vec<String
         && matches!(name, "groups" | "/groups")
         && claims.get("hasgroups").is_some();
     if is_replaced || !claim(&claims["_claim_names"], name).is_null() {
-        return Err(Refused::GroupsOverage);
+        return Err(CredentialError::GroupsOverage);
     }
     if claimed.is_null() && options.require_groups {
-        return Err(Refused::GroupsAbsent);
+        return Err(CredentialError::GroupsAbsent);
     }
     let names: Option<Vec<_>> = json::one_or_many(claimed).iter().map(Value::as_str).collect();
-    let names = names.ok_or(Refused::Groups)?.into_iter();
+    let names = names.ok_or(CredentialError::Groups)?.into_iter();
     Ok(names.filter(|name| passes_group_filter(options, name)).map(str::to_owned).collect())
 }
 

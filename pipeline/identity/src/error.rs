@@ -8,7 +8,7 @@ use model_types::limits::{
 /// Why a credential was rejected. Shown only in logs and by `issuer check`: the client always gets
 /// the same 401.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-pub enum Refused {
+pub enum CredentialError {
     #[error("it is not a well-formed signed JWT or X.509 certificate")]
     Malformed,
     #[error("it has {0} bytes, and a JWT may have {JWT_MAX}")]
@@ -34,7 +34,7 @@ pub enum Refused {
     #[error("it has expired")]
     Expired,
     #[error("it is not valid yet: check the clocks")]
-    Early,
+    NotYetValid,
     #[error("it is older than the issuer's `max_age`")]
     TooOld,
     #[error("it must name exactly one subject, as text of 1 to {SUBJECT_NAME_MAX} bytes")]
@@ -89,9 +89,9 @@ pub enum Refused {
 /// Why an issuer's key, root or fetched document is unusable. Shown to admins; no message echoes
 /// the input.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-pub enum Unfit {
+pub enum IssuerConfigError {
     #[error("a key must be a JWK: a JSON object with `kty`")]
-    NoJwk,
+    InvalidJwk,
     #[error("the key has the private member `{0}`: give the public key only")]
     Private(&'static str),
     #[error("the key is a shared secret (`oct`): only public keys are accepted")]
@@ -120,22 +120,22 @@ pub enum Unfit {
         "the response is not a JWKS: it must be a JSON object with a `keys` list and no \
          duplicate members"
     )]
-    NoJwks,
+    InvalidJwks,
     #[error("the JWKS has {0} usable keys, and an issuer may have {ISSUER_KEYS_MAX}")]
     TooManyKeys(usize),
     #[error(
         "the response is not a discovery document: it must be a JSON object with `issuer` and \
          `jwks_uri`"
     )]
-    NoDiscovery,
+    InvalidDiscovery,
     #[error(
         "the discovery document's `issuer` is not exactly the issuer's `url`: a `/` at the end counts"
     )]
-    OtherIssuer,
+    IssuerMismatch,
     #[error("a root must be an X.509 certificate")]
-    NoCertificate,
+    InvalidCertificate,
     #[error(
         "a root must be a CA: `CA:TRUE` in its basic constraints, and `keyCertSign` in any key usage"
     )]
-    NoAuthority,
+    NotCa,
 }

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 /// Parses a JSON object. `serde_json` limits the nesting depth.
 pub(crate) fn object(text: &[u8]) -> Option<Value> {
-    serde_json::from_slice(text).ok().map(|Distinct(value)| value).filter(Value::is_object)
+    serde_json::from_slice(text).ok().map(|StrictValue(value)| value).filter(Value::is_object)
 }
 
 /// Returns the items of an array, a single value as one item, or no items for `null`.
@@ -20,21 +20,21 @@ pub(crate) fn one_or_many(value: &Value) -> &[Value] {
 }
 
 /// Returns the strings in a JSON array, or the value itself if it is a string.
-pub(crate) fn texts(value: &Value) -> impl Iterator<Item = &str> {
+pub(crate) fn strings(value: &Value) -> impl Iterator<Item = &str> {
     one_or_many(value).iter().filter_map(Value::as_str)
 }
 
-struct Distinct(Value);
+struct StrictValue(Value);
 
-impl<'de> Deserialize<'de> for Distinct {
+impl<'de> Deserialize<'de> for StrictValue {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Reader).map(Self)
+        deserializer.deserialize_any(StrictVisitor).map(Self)
     }
 }
 
-struct Reader;
+struct StrictVisitor;
 
-impl<'de> Visitor<'de> for Reader {
+impl<'de> Visitor<'de> for StrictVisitor {
     type Value = Value;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -67,7 +67,7 @@ impl<'de> Visitor<'de> for Reader {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut source: A) -> Result<Value, A::Error> {
         let mut items = Vec::new();
-        while let Some(Distinct(item)) = source.next_element()? {
+        while let Some(StrictValue(item)) = source.next_element()? {
             items.push(item);
         }
         Ok(Value::Array(items))
@@ -75,7 +75,7 @@ impl<'de> Visitor<'de> for Reader {
 
     fn visit_map<A: MapAccess<'de>>(self, mut source: A) -> Result<Value, A::Error> {
         let mut members = Map::new();
-        while let Some((name, Distinct(value))) = source.next_entry()? {
+        while let Some((name, StrictValue(value))) = source.next_entry()? {
             if members.insert(name, value).is_some() {
                 return Err(A::Error::custom("duplicate member"));
             }

@@ -9,16 +9,16 @@ use model_types::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRu
 use model_types::limits::JWT_MAX;
 use serde_json::Value;
 
-use crate::error::Refused;
+use crate::error::CredentialError;
 use crate::subject::Identity;
 use crate::{claims, json, malleability, signature};
 
 /// Rejected JWT header parameters: they embed a key, point to one, or change what the signature
 /// covers.
-const FORBIDDEN: [&str; 5] = ["jku", "x5u", "jwk", "crit", "b64"];
+const FORBIDDEN_HEADERS: [&str; 5] = ["jku", "x5u", "jwk", "crit", "b64"];
 /// Rejected JWT types. They have the same issuer, audience and subject as an ID token, but do not
 /// prove a login.
-const NOTICES: [&str; 2] = ["logout+jwt", "secevent+jwt"];
+const EVENT_TOKEN_TYPES: [&str; 2] = ["logout+jwt", "secevent+jwt"];
 
 /// Whether a bearer credential looks like a JWT rather than a Strongroom token.
 pub fn is_jwt(text: &[u8]) -> bool {
@@ -37,28 +37,30 @@ pub struct Jwt<'a> {
 }
 
 impl<'a> Jwt<'a> {
-    pub fn parse(text: &'a [u8]) -> Result<Self, Refused> {
+    pub fn parse(text: &'a [u8]) -> Result<Self, CredentialError> {
         if text.len() > JWT_MAX {
-            return Err(Refused::JwtTooLarge(text.len()));
+            return Err(CredentialError::JwtTooLarge(text.len()));
         }
         let parts: Vec<_> = text.splitn(4, |byte| *byte == b'.').collect();
-        let [header, claims, signature] = parts[..] else { return Err(Refused::Malformed) };
+        let [header, claims, signature] = parts[..] else { return Err(CredentialError::Malformed) };
         let signed = &text[..text.len() - signature.len() - 1];
-        let object = |part| json::object(&decode(part)?).ok_or(Refused::Malformed);
+        let object = |part| json::object(&decode(part)?).ok_or(CredentialError::Malformed);
 
         let header = object(header)?;
         let algorithm = header["alg"].as_str().and_then(|word| word.parse().ok());
-        let algorithm = algorithm.ok_or(Refused::Algorithm)?;
-        let forbidden = FORBIDDEN.into_iter().find(|member| header.get(member).is_some());
+        let algorithm = algorithm.ok_or(CredentialError::Algorithm)?;
+        let forbidden = FORBIDDEN_HEADERS.into_iter().find(|member| header.get(member).is_some());
         let nested = is_media_type(&header["cty"], "jwt").then_some("cty");
-        let notice = NOTICES.iter().any(|it| is_media_type(&header["typ"], it)).then_some("typ");
+        let notice =
+            EVENT_TOKEN_TYPES.iter().any(|it| is_media_type(&header["typ"], it)).then_some("typ");
         if let Some(member) = forbidden.or(nested).or(notice) {
-            return Err(Refused::Header(member));
+            return Err(CredentialError::Header(member));
         }
-        let text_of = |value: &Value| value.as_str().map(str::to_owned).ok_or(Refused::Malformed);
+        let text_of =
+            |value: &Value| value.as_str().map(str::to_owned).ok_or(CredentialError::Malformed);
         let kid = header.get("kid").map(text_of).transpose()?;
         let claims = object(claims)?;
-        let issuer = text_of(&claims["iss"]).or(Err(Refused::Claim("iss")))?;
+        let issuer = text_of(&claims["iss"]).or(Err(CredentialError::Claim("iss")))?;
         Ok(Self { signed, signature: decode(signature)?, algorithm, kid, issuer, claims })
     }
 
@@ -83,7 +85,7 @@ impl<'a> Jwt<'a> {
     }
 
     /// Verifies the JWT and returns its identity and the index of the signing key. After
-    /// [`Refused::UnknownKey`], refreshing the issuer's keys may help.
+    /// [`CredentialError::UnknownKey`], refreshing the issuer's keys may help.
     pub fn verify(
         &self,
         rules: &JwtRules,
@@ -91,9 +93,9 @@ impl<'a> Jwt<'a> {
         keys: &[JwtKey],
         patterns: &GroupPatterns,
         now: Time,
-    ) -> Result<(Identity, usize), Refused> {
+    ) -> Result<(Identity, usize), CredentialError> {
         if self.issuer != rules.url {
-            return Err(Refused::Issuer);
+            return Err(CredentialError::Issuer);
         }
         let signer = self.signer(rules, keys)?;
         Ok((claims::identity(&self.claims, rules, options, patterns, now)?, signer))
@@ -101,23 +103,23 @@ impl<'a> Jwt<'a> {
 
     /// Returns this JWT with its ECDSA signature (r, s) replaced by (r, n - s), which is equally
     /// valid and which anyone can compute.
-    pub fn twin(&self) -> Option<Vec<u8>> {
-        let other = malleability::of_jws(self.algorithm, &self.signature)?;
+    pub fn malleated(&self) -> Option<Vec<u8>> {
+        let other = malleability::malleated_jws_signature(self.algorithm, &self.signature)?;
         Some([self.signed, b".", URL_SAFE_NO_PAD.encode(other).as_bytes()].concat())
     }
 
-    fn signer(&self, rules: &JwtRules, keys: &[JwtKey]) -> Result<usize, Refused> {
+    fn signer(&self, rules: &JwtRules, keys: &[JwtKey]) -> Result<usize, CredentialError> {
         let is_named = |key: &JwtKey| self.kid.is_none() || key.kid == self.kid;
         let is_fit = |key: &JwtKey| is_named(key) && key.algorithm == self.algorithm;
         if !keys.iter().any(is_named) {
-            return Err(Refused::UnknownKey);
+            return Err(CredentialError::UnknownKey);
         }
         if !(rules.algorithms.contains(&self.algorithm) && keys.iter().any(is_fit)) {
-            return Err(Refused::Algorithm);
+            return Err(CredentialError::Algorithm);
         }
         keys.iter()
             .position(|key| is_fit(key) && signature::verifies(key, self.signed, &self.signature))
-            .ok_or(Refused::Signature)
+            .ok_or(CredentialError::Signature)
     }
 }
 
@@ -130,8 +132,8 @@ impl fmt::Debug for Jwt<'_> {
 
 /// Decodes base64url strictly. Padding and non-zero trailing bits are rejected, so each value has
 /// only one encoding.
-fn decode(part: &[u8]) -> Result<Vec<u8>, Refused> {
-    URL_SAFE_NO_PAD.decode(part).map_err(|_| Refused::Malformed)
+fn decode(part: &[u8]) -> Result<Vec<u8>, CredentialError> {
+    URL_SAFE_NO_PAD.decode(part).map_err(|_| CredentialError::Malformed)
 }
 
 /// Compares a media type, ignoring case and an optional `application/` prefix (RFC 7515, section

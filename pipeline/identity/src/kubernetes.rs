@@ -6,25 +6,25 @@ use model_types::issuer::GroupPatterns;
 use model_types::{Span, Time};
 use serde_json::json;
 
-use crate::error::Refused;
+use crate::error::CredentialError;
 use crate::json;
-use crate::subject::{Identity, bounded, groups_of};
+use crate::subject::{Identity, groups_of, validate_groups};
 
 /// How long a successful `TokenReview` stays valid.
-const REVIEW_LIFE: Span = Span(10 * 60_000);
+const REVIEW_TTL: Span = Span(10 * 60_000);
 
 /// Requires a subject of the form `system:serviceaccount:<ns>:<name>`, and adds the group
 /// `ns:<ns>`.
-pub fn service_account(mut identity: Identity) -> Result<Identity, Refused> {
+pub fn service_account(mut identity: Identity) -> Result<Identity, CredentialError> {
     let parts: Vec<_> = identity.subject.split(':').collect();
     let ["system", "serviceaccount", namespace, name] = parts[..] else {
-        return Err(Refused::Subject);
+        return Err(CredentialError::Subject);
     };
     if namespace.is_empty() || name.is_empty() {
-        return Err(Refused::Subject);
+        return Err(CredentialError::Subject);
     }
     identity.groups.push(format!("ns:{namespace}"));
-    Ok(Identity { groups: bounded(identity.groups)?, ..identity })
+    Ok(Identity { groups: validate_groups(identity.groups)?, ..identity })
 }
 
 /// Builds the body of a `TokenReview` request.
@@ -36,30 +36,30 @@ pub fn review_request(jwt: &str, audiences: &BTreeSet<String>) -> String {
 
 /// Parses a `TokenReview` response. Its groups are ignored, so that a service account has the same
 /// groups as with local JWT verification.
-pub fn reviewed(
-    answer: &[u8],
+pub fn parse_review_response(
+    response: &[u8],
     audiences: &BTreeSet<String>,
     patterns: &GroupPatterns,
     now: Time,
-) -> Result<Identity, Refused> {
-    let answer = json::object(answer).ok_or(Refused::Malformed)?;
-    let status = &answer["status"];
+) -> Result<Identity, CredentialError> {
+    let response = json::object(response).ok_or(CredentialError::Malformed)?;
+    let status = &response["status"];
     if status["authenticated"] != true {
-        return Err(Refused::Review);
+        return Err(CredentialError::Review);
     }
     // If the response lists no audience, the API server checked the token against its own audience
     // rather than ours.
-    if !json::texts(&status["audiences"]).any(|audience| audiences.contains(audience)) {
-        return Err(Refused::Audience);
+    if !json::strings(&status["audiences"]).any(|audience| audiences.contains(audience)) {
+        return Err(CredentialError::Audience);
     }
-    let subject = status["user"]["username"].as_str().ok_or(Refused::Subject)?;
+    let subject = status["user"]["username"].as_str().ok_or(CredentialError::Subject)?;
     service_account(Identity {
         subject: subject.to_owned(),
         groups: groups_of(subject, Vec::new(), patterns)?,
         mfa: false,
         issued_at: now,
         valid_from: now,
-        valid_until: now.plus(REVIEW_LIFE),
-        session_until: now.plus(REVIEW_LIFE),
+        valid_until: now.plus(REVIEW_TTL),
+        session_until: now.plus(REVIEW_TTL),
     })
 }

@@ -30,7 +30,7 @@ const ECDSA_WITH_SHA2: &[u8] = &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04,
 
 /// Returns the certificate with its signature (r, s) replaced by (r, n - s), or `None` if it is not
 /// signed with ECDSA.
-pub fn certificate_twin(der: &[u8]) -> Option<Vec<u8>> {
+pub fn malleated_certificate(der: &[u8]) -> Option<Vec<u8>> {
     let whole = der::read_last(SEQUENCE, der)?;
     let (_signed, rest) = der::read(SEQUENCE, whole)?;
     let (algorithm, rest) = der::read(SEQUENCE, rest)?;
@@ -52,7 +52,10 @@ pub fn certificate_twin(der: &[u8]) -> Option<Vec<u8>> {
 
 /// Converts a JWS signature (r, s) to (r, n - s). Both values have the length of the group order
 /// (RFC 7518, section 3.4).
-pub(crate) fn of_jws(algorithm: JwtAlgorithm, signature: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn malleated_jws_signature(
+    algorithm: JwtAlgorithm,
+    signature: &[u8],
+) -> Option<Vec<u8>> {
     let curves = [(JwtAlgorithm::Es256, P256), (JwtAlgorithm::Es384, P384)];
     let (_, order) = curves.into_iter().find(|(it, _)| *it == algorithm)?;
     let (r, s) = signature.split_at_checked(order.len()).filter(|(r, s)| r.len() == s.len())?;

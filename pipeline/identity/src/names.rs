@@ -29,19 +29,19 @@ const DESCRIPTORS: [(&str, &str); 11] = [
 /// exactly one such name.
 pub(crate) fn subject(leaf: &X509Certificate<'_>, rules: &CertificateRules) -> Option<String> {
     if let Some(domain) = &rules.trust_domain {
-        return alternative(leaf, SubjectSource::Uri).filter(|uri| is_spiffe_id(uri, domain));
+        return alternative_name(leaf, SubjectSource::Uri).filter(|uri| is_spiffe_id(uri, domain));
     }
     match rules.subject_from {
-        SubjectSource::Uri | SubjectSource::Email => alternative(leaf, rules.subject_from),
+        SubjectSource::Uri | SubjectSource::Email => alternative_name(leaf, rules.subject_from),
         // Reject wildcards, which identify no single client, and trailing dots, which would give a
         // name two spellings.
-        SubjectSource::Dns => alternative(leaf, SubjectSource::Dns)
+        SubjectSource::Dns => alternative_name(leaf, SubjectSource::Dns)
             .filter(|name| DnsName::try_from(name.as_str()).is_ok() && !name.ends_with('.'))
             .map(|name| name.to_ascii_lowercase()),
         SubjectSource::CommonName => {
             only(leaf.subject().iter_common_name())?.as_str().ok().map(str::to_owned)
         }
-        SubjectSource::Subject => distinguished(leaf.subject()),
+        SubjectSource::Subject => distinguished_name(leaf.subject()),
     }
 }
 
@@ -49,7 +49,7 @@ fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
     items.next().filter(|_| items.next().is_none())
 }
 
-fn alternative(leaf: &X509Certificate<'_>, source: SubjectSource) -> Option<String> {
+fn alternative_name(leaf: &X509Certificate<'_>, source: SubjectSource) -> Option<String> {
     let names = &leaf.subject_alternative_name().ok()??.value.general_names;
     // An unparsable alternative name could be a second name of the requested type, making the
     // subject ambiguous.
@@ -77,7 +77,7 @@ fn is_spiffe_id(uri: &str, domain: &str) -> bool {
 }
 
 /// Formats a distinguished name as in RFC 4514, last component first.
-fn distinguished(name: &X509Name<'_>) -> Option<String> {
+fn distinguished_name(name: &X509Name<'_>) -> Option<String> {
     let parts = name
         .iter_rdn()
         .map(|part| Some(part.iter().map(attribute).collect::<Option<Vec<_>>>()?.join("+")));

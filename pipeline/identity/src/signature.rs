@@ -8,7 +8,7 @@ use model_types::issuer::{JwtAlgorithm, JwtKey};
 
 /// The kind of key that an algorithm takes.
 #[derive(Clone, Copy)]
-pub(crate) enum Shape {
+pub(crate) enum JwtKeyType {
     Rsa(&'static RsaParameters),
     /// An elliptic curve key. `bytes` is the length of one coordinate.
     Ec {
@@ -19,8 +19,8 @@ pub(crate) enum Shape {
     Ed25519,
 }
 
-impl Shape {
-    pub(crate) fn of(algorithm: JwtAlgorithm) -> Self {
+impl JwtKeyType {
+    pub(crate) fn for_algorithm(algorithm: JwtAlgorithm) -> Self {
         match algorithm {
             JwtAlgorithm::Rs256 => Self::Rsa(&aws::RSA_PKCS1_2048_8192_SHA256),
             JwtAlgorithm::Rs384 => Self::Rsa(&aws::RSA_PKCS1_2048_8192_SHA384),
@@ -39,7 +39,7 @@ impl Shape {
     }
 
     /// Returns the JWK `kty` and `crv` values for this key type.
-    pub(crate) fn words(self) -> (&'static str, Option<&'static str>) {
+    pub(crate) fn kty_and_crv(self) -> (&'static str, Option<&'static str>) {
         match self {
             Self::Rsa(_) => ("RSA", None),
             Self::Ec { curve, .. } => ("EC", Some(curve)),
@@ -54,11 +54,11 @@ pub(crate) fn is_point(verifier: &'static dyn VerificationAlgorithm, point: &[u8
 
 pub(crate) fn verifies(key: &JwtKey, message: &[u8], signature: &[u8]) -> bool {
     let by = |verifier| UnparsedPublicKey::new(verifier, &key.public).verify(message, signature);
-    let verdict = match Shape::of(key.algorithm) {
-        Shape::Rsa(parameters) => RsaPublicKeyComponents { n: &key.public, e: &key.exponent }
+    let verdict = match JwtKeyType::for_algorithm(key.algorithm) {
+        JwtKeyType::Rsa(parameters) => RsaPublicKeyComponents { n: &key.public, e: &key.exponent }
             .verify(parameters, message, signature),
-        Shape::Ec { verifier, .. } => by(verifier),
-        Shape::Ed25519 => by(&aws::ED25519),
+        JwtKeyType::Ec { verifier, .. } => by(verifier),
+        JwtKeyType::Ed25519 => by(&aws::ED25519),
     };
     verdict.is_ok()
 }

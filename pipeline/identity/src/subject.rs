@@ -5,7 +5,7 @@ use model_types::issuer::GroupPatterns;
 use model_types::limits::{GROUPS_BYTES_MAX, GROUPS_MAX, SUBJECT_NAME_MAX};
 use model_types::text::is_plain_line;
 
-use crate::error::Refused;
+use crate::error::CredentialError;
 
 /// The subject, groups and validity period of a verified JWT or client certificate.
 #[derive(Clone, Debug, Eq, PartialEq)]
@@ -33,25 +33,29 @@ pub(crate) fn groups_of(
     subject: &str,
     mut claimed: Vec<String>,
     patterns: &GroupPatterns,
-) -> Result<Vec<String>, Refused> {
+) -> Result<Vec<String>, CredentialError> {
     if !is_name(subject) {
-        return Err(Refused::Subject);
+        return Err(CredentialError::Subject);
     }
     let matched = patterns.iter().filter(|(pattern, _)| matches(pattern, subject));
     claimed.extend(matched.map(|(_, group)| group.clone()));
-    bounded(claimed)
+    validate_groups(claimed)
 }
 
 /// Sorts and validates a group list. An oversized list is rejected rather than truncated, because a
 /// dropped group could be one that a policy forbids.
-pub(crate) fn bounded(mut groups: Vec<String>) -> Result<Vec<String>, Refused> {
+pub(crate) fn validate_groups(mut groups: Vec<String>) -> Result<Vec<String>, CredentialError> {
     groups.sort_unstable();
     groups.dedup();
     let (count, bytes) = (groups.len(), groups.iter().map(String::len).sum());
     if count > GROUPS_MAX || bytes > GROUPS_BYTES_MAX {
-        return Err(Refused::TooManyGroups { count, bytes });
+        return Err(CredentialError::TooManyGroups { count, bytes });
     }
-    if groups.iter().all(|group| is_name(group)) { Ok(groups) } else { Err(Refused::Groups) }
+    if groups.iter().all(|group| is_name(group)) {
+        Ok(groups)
+    } else {
+        Err(CredentialError::Groups)
+    }
 }
 
 /// Matches a `*` wildcard pattern in linear time. Taking the first occurrence of each literal part

@@ -5,9 +5,9 @@ use std::ops::BitOr;
 /// A bit set of the request inputs that policy conditions read: context attributes and the
 /// principal.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub struct Mentions(u16);
+pub struct AttributeSet(u16);
 
-impl Mentions {
+impl AttributeSet {
     /// The conditions use `principal`.
     pub const PRINCIPAL: Self = Self(1);
     pub const METHOD: Self = Self(1 << 1);
@@ -71,7 +71,7 @@ impl Mentions {
 
     /// Returns the flags for a context attribute, or the empty set if the attribute is constant or
     /// unknown.
-    pub(crate) fn of_attribute(name: &str) -> Self {
+    pub(crate) fn from_name(name: &str) -> Self {
         match name {
             "aad" => Self::AAD | Self::AAD_TEXT,
             "aad_pairs" => Self::AAD | Self::AAD_PAIRS,
@@ -85,7 +85,7 @@ impl Mentions {
     }
 }
 
-impl BitOr for Mentions {
+impl BitOr for AttributeSet {
     type Output = Self;
 
     fn bitor(self, other: Self) -> Self {

@@ -11,155 +11,164 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use model_types::Time;
 
-use crate::attributes::Mentions;
+use crate::attributes::AttributeSet;
 use crate::context::Context;
-use crate::entities::World;
-use crate::generations::Generations;
-use crate::query::Question;
+use crate::entities::RequestEntities;
+use crate::generations::GenerationalCache;
+use crate::query::AccessQuery;
 use crate::reference;
 use crate::resource::{LEVELS, Resource};
-use crate::slice::{self, Slice, settled};
-use crate::statement::{Needs, Statement};
-use crate::verdict::{Found, Outcome, Verdict};
+use crate::slice::{self, Slice, unconditional_matches};
+use crate::statement::{EvaluationNeeds, Statement};
+use crate::verdict::{MatchEntry, MatchSet, Verdict};
 
 /// One in this many cache hits is cross-checked with Cedar's full authorizer, at most once per
-/// `SHADOW_INTERVAL_MS`.
-const SHADOW_HITS: u64 = 1_024;
-const SHADOW_INTERVAL_MS: u64 = 10_000;
+/// `CROSS_CHECK_INTERVAL_MS`.
+const CROSS_CHECK_HITS: u64 = 1_024;
+const CROSS_CHECK_INTERVAL_MS: u64 = 10_000;
 /// The capacity of a cache key, which fits the longest namespace and key names.
 const KEY_BYTES: usize = 384;
 
 /// Caches policy evaluation in about 20 MiB at most. There are three separate maps so that many
 /// distinct client addresses or times evict only `outcomes`.
 #[derive(Debug, Default)]
-pub struct Verdicts {
+pub struct VerdictCache {
     /// Evaluation plans, keyed by caller, action, resource and rules.
-    plans: Generations<Plan, { 3 << 20 }>,
+    plans: GenerationalCache<EvaluationPlan, { 3 << 20 }>,
     /// Cedar entities, keyed by caller, action, resource and rules.
-    worlds: Generations<World, { 3 << 20 }>,
+    entities: GenerationalCache<RequestEntities, { 3 << 20 }>,
     /// Policy matches, keyed by caller, action, resource, rules and the context attributes that the
     /// policies read.
-    outcomes: Generations<Outcome, { 4 << 20 }>,
+    outcomes: GenerationalCache<MatchSet, { 4 << 20 }>,
     hits: AtomicU64,
     /// The time of the last cross-check with Cedar in milliseconds, plus 1. It is 0 if there has
     /// been none.
-    shadowed_at: AtomicU64,
-    is_off: AtomicBool,
+    cross_checked_at: AtomicU64,
+    is_disabled: AtomicBool,
 }
 
 /// The part of a request's policy evaluation that does not depend on context values.
 #[derive(Debug)]
-struct Plan {
+struct EvaluationPlan {
     /// The inputs needed to evaluate all matching statements.
-    needs: Needs,
+    needs: EvaluationNeeds,
     /// The context attributes that cacheable statements read. Their values become part of the cache
     /// key.
-    projected: Mentions,
+    projected: AttributeSet,
     /// The statements that read the AAD, which are evaluated for every request.
-    fresh: Slice,
+    uncached: Slice,
 }
 
-impl Verdicts {
+impl VerdictCache {
     /// Authorizes a request using the cache. If the cluster, namespace and key have no policies,
     /// this takes no lock and does not allocate.
-    pub fn decide(&self, question: &Question<'_>) -> Verdict {
-        if !question.has_policies() {
-            return Verdict::by_roles(question);
+    pub fn decide(&self, query: &AccessQuery<'_>) -> Verdict {
+        if !query.has_policies() {
+            return Verdict::by_roles(query);
         }
-        let mut key = Key { bytes: [0; KEY_BYTES], length: 0 };
-        if self.is_off.load(Relaxed) || key.identify(question).is_none() {
-            return slice::decide(question);
+        let mut key = CacheKey { bytes: [0; KEY_BYTES], length: 0 };
+        if self.is_disabled.load(Relaxed) || key.push_query(query).is_none() {
+            return slice::decide(query);
         }
         let (plan_length, is_fresh) =
-            (key.length, |one: &Statement| one.mentions().contains(Mentions::AAD));
+            (key.length, |one: &Statement| one.mentions().contains(AttributeSet::AAD));
         let plan = self.plans.get(key.as_bytes()).unwrap_or_else(|| {
-            let kept = Slice::new(question, |one| !is_fresh(one)).needs;
-            let fresh = Slice::new(question, is_fresh);
+            let cached = Slice::new(query, |one| !is_fresh(one)).needs;
+            let fresh = Slice::new(query, is_fresh);
             let bytes = fresh.heap_bytes();
-            let plan = Plan { needs: kept.union(fresh.needs), projected: kept.mentions, fresh };
+            let plan = EvaluationPlan {
+                needs: cached.union(fresh.needs),
+                projected: cached.mentions,
+                uncached: fresh,
+            };
             self.plans.insert(key.as_bytes(), plan, bytes)
         });
-        if key.project(&question.context, plan.projected).is_none() {
-            return slice::decide(question);
+        if key.push_context(&query.context, plan.projected).is_none() {
+            return slice::decide(query);
         }
-        let world = || self.world(&key.bytes[..plan_length], question, plan.needs);
+        let entities = || self.cached_entities(&key.bytes[..plan_length], query, plan.needs);
 
-        let mut evaluated = plan.fresh.len();
-        let kept = self.outcomes.get(key.as_bytes());
-        let is_hit = kept.is_some();
-        let mut outcome = kept.unwrap_or_else(|| {
-            let slice = Slice::new(question, |one| !is_fresh(one));
+        let mut evaluated = plan.uncached.len();
+        let cached = self.outcomes.get(key.as_bytes());
+        let is_hit = cached.is_some();
+        let mut outcome = cached.unwrap_or_else(|| {
+            let slice = Slice::new(query, |one| !is_fresh(one));
             evaluated += slice.len();
-            let mut outcome = slice.evaluate(question, &settled(question), world);
-            outcome.found.shrink_to_fit();
-            let bytes = outcome.found.len() * size_of::<Found>();
+            let mut outcome = slice.evaluate(query, &unconditional_matches(query), entities);
+            outcome.entries.shrink_to_fit();
+            let bytes = outcome.entries.len() * size_of::<MatchEntry>();
             self.outcomes.insert(key.as_bytes(), outcome, bytes)
         });
-        if plan.fresh.len() > 0 {
-            outcome = Arc::new(plan.fresh.evaluate(question, &outcome, world));
+        if plan.uncached.len() > 0 {
+            outcome = Arc::new(plan.uncached.evaluate(query, &outcome, entities));
         }
 
-        let mut verdict = Verdict::new(question, Some(outcome), plan.needs.mentions, evaluated);
+        let mut verdict = Verdict::new(query, Some(outcome), plan.needs.mentions, evaluated);
         if is_hit
-            && self.is_shadowed(question.context.now)
-            && !reference::agrees(question, &verdict)
+            && self.should_cross_check(query.context.now)
+            && !reference::agrees(query, &verdict)
         {
-            self.is_off.store(true, Relaxed);
+            self.is_disabled.store(true, Relaxed);
             verdict.is_allowed = false;
             verdict.is_mismatch = true;
         }
         verdict
     }
 
-    fn world(&self, key: &[u8], question: &Question<'_>, needs: Needs) -> Arc<World> {
-        self.worlds.get(key).unwrap_or_else(|| {
-            let world = question.world(needs);
-            let bytes = world.bytes;
-            self.worlds.insert(key, world, bytes)
+    fn cached_entities(
+        &self,
+        key: &[u8],
+        query: &AccessQuery<'_>,
+        needs: EvaluationNeeds,
+    ) -> Arc<RequestEntities> {
+        self.entities.get(key).unwrap_or_else(|| {
+            let entities = query.entities(needs);
+            let bytes = entities.bytes;
+            self.entities.insert(key, entities, bytes)
         })
     }
 
     /// Counts a cache hit and returns whether to cross-check it. Setting the clock back does not
     /// suspend the checks.
-    fn is_shadowed(&self, now: Time) -> bool {
+    fn should_cross_check(&self, now: Time) -> bool {
         let now = now.0.saturating_add(1);
         let claim =
-            |last: u64| (last == 0 || last.abs_diff(now) >= SHADOW_INTERVAL_MS).then_some(now);
-        self.hits.fetch_add(1, Relaxed) % SHADOW_HITS == SHADOW_HITS - 1
-            && self.shadowed_at.try_update(Relaxed, Relaxed, claim).is_ok()
+            |last: u64| (last == 0 || last.abs_diff(now) >= CROSS_CHECK_INTERVAL_MS).then_some(now);
+        self.hits.fetch_add(1, Relaxed) % CROSS_CHECK_HITS == CROSS_CHECK_HITS - 1
+            && self.cross_checked_at.try_update(Relaxed, Relaxed, claim).is_ok()
     }
 }
 
 /// A cache key, stored on the stack so that a hit does not allocate. No evaluation plan's key is a
 /// prefix of another's.
-struct Key {
+struct CacheKey {
     bytes: [u8; KEY_BYTES],
     length: usize,
 }
 
-impl Key {
+impl CacheKey {
     /// Appends the caller, action, resource and rules to the cache key. Returns `None` if the
     /// request must not be cached.
-    fn identify(&mut self, question: &Question<'_>) -> Option<()> {
-        if let Resource::AbsentKey(..) = question.resource {
+    fn push_query(&mut self, query: &AccessQuery<'_>) -> Option<()> {
+        if let Resource::AbsentKey(..) = query.resource {
             return None;
         }
-        self.push(question.caller.digest())?;
-        self.push(&(question.right as u16).to_le_bytes())?;
-        self.push(&[question.resource.level() as u8])?;
+        self.push(query.caller.digest())?;
+        self.push(&(query.right as u16).to_le_bytes())?;
+        self.push(&[query.resource.level() as u8])?;
         for level in LEVELS {
-            self.push_counted(question.rules_at(level).map_or(&[], |rules| &rules.stamp))?;
+            self.push_with_length(query.rules_at(level).map_or(&[], |rules| &rules.digest))?;
         }
-        if let Some(namespace) = question.resource.namespace() {
+        if let Some(namespace) = query.resource.namespace() {
             // Without namespace rules, no revision tracks label changes, so the result cannot be
             // cached.
-            if question.rules[1].is_none() && !namespace.labels.is_empty() {
+            if query.rules[1].is_none() && !namespace.labels.is_empty() {
                 return None;
             }
-            self.push_counted(namespace.name.as_bytes())?;
+            self.push_with_length(namespace.name.as_bytes())?;
             self.push(&[namespace.is_frozen.into()])?;
         }
-        if let Some(key) = question.resource.key() {
+        if let Some(key) = query.resource.key() {
             // Add the key's attributes directly, since they are small. Only its labels are
             // represented by the revision.
             self.push(&key.id.0)?;
@@ -167,37 +176,37 @@ impl Key {
             self.push(&key.created_at.0.to_le_bytes())?;
             self.push(&[key.algorithm as u8, key.purpose as u8, key.protection as u8])?;
             self.push(&[key.is_exportable.into()])?;
-            self.push_counted(key.name.as_bytes())?;
+            self.push_with_length(key.name.as_bytes())?;
         }
         Some(())
     }
 
     /// Appends the context attributes that policies read to the cache key. `method` and `mfa` are
     /// already covered by the caller's digest.
-    fn project(&mut self, context: &Context<'_>, mentions: Mentions) -> Option<()> {
-        if mentions.contains(Mentions::SOURCE) {
+    fn push_context(&mut self, context: &Context<'_>, mentions: AttributeSet) -> Option<()> {
+        if mentions.contains(AttributeSet::SOURCE) {
             match context.address() {
-                IpAddr::V4(address) => self.push_counted(&address.octets())?,
-                IpAddr::V6(address) => self.push_counted(&address.octets())?,
+                IpAddr::V4(address) => self.push_with_length(&address.octets())?,
+                IpAddr::V6(address) => self.push_with_length(&address.octets())?,
             }
         }
-        let making = context.making.map_or([0; 3], |(algorithm, purpose, export)| {
+        let making = context.new_key.map_or([0; 3], |(algorithm, purpose, export)| {
             [algorithm as u8 + 1, purpose as u8 + 1, export as u8 + 1]
         });
-        let values: [(Mentions, &[u8]); 8] = [
-            (Mentions::NOW, &context.second().0.to_le_bytes()),
-            (Mentions::FORWARDED, &[context.is_forwarded.into()]),
-            (Mentions::VERSION, &context.version.to_le_bytes()),
-            (Mentions::SEALED, &[context.is_sealed.into()]),
-            (Mentions::ALGORITHM, &making[..1]),
-            (Mentions::PURPOSE, &making[1..2]),
-            (Mentions::EXPORT, &making[2..]),
-            (Mentions::ROLES, &[context.giving.bits()]),
+        let values: [(AttributeSet, &[u8]); 8] = [
+            (AttributeSet::NOW, &context.truncated_time().0.to_le_bytes()),
+            (AttributeSet::FORWARDED, &[context.is_forwarded.into()]),
+            (AttributeSet::VERSION, &context.version.to_le_bytes()),
+            (AttributeSet::SEALED, &[context.is_sealed.into()]),
+            (AttributeSet::ALGORITHM, &making[..1]),
+            (AttributeSet::PURPOSE, &making[1..2]),
+            (AttributeSet::EXPORT, &making[2..]),
+            (AttributeSet::ROLES, &[context.granted_roles.bits()]),
         ];
         values.iter().filter(|one| mentions.contains(one.0)).try_for_each(|one| self.push(one.1))
     }
 
-    fn push_counted(&mut self, bytes: &[u8]) -> Option<()> {
+    fn push_with_length(&mut self, bytes: &[u8]) -> Option<()> {
         self.push(&[bytes.len().try_into().ok()?])?;
         self.push(bytes)
     }

@@ -7,7 +7,7 @@ use sha2::{Digest, Sha256};
 
 /// The Cedar type of a principal.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-pub enum Kind {
+pub enum PrincipalKind {
     User,
     Service,
     Token,
@@ -16,7 +16,7 @@ pub enum Kind {
 /// A principal with its groups and the way in which it was authenticated.
 #[derive(Clone, Debug)]
 pub struct Caller {
-    kind: Kind,
+    kind: PrincipalKind,
     id: String,
     name: String,
     groups: Vec<String>,
@@ -31,7 +31,7 @@ impl Caller {
     /// Creates a caller. `id` and `groups` are Cedar entity ids. `name` is a token's name, and
     /// empty for other principals.
     pub fn new(
-        kind: Kind,
+        kind: PrincipalKind,
         id: String,
         name: String,
         mut groups: Vec<String>,
@@ -43,7 +43,7 @@ impl Caller {
         Self { kind, id, name, groups, method, mfa, digest: OnceLock::new() }
     }
 
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> PrincipalKind {
         self.kind
     }
 

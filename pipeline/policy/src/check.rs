@@ -8,22 +8,22 @@ use cedar_policy_core::fuzzy_match::fuzzy_search;
 use cedar_policy_core::parser::Loc;
 use cedar_policy_core::validator::typecheck::{PolicyCheck, Typechecker};
 use cedar_policy_core::validator::{ValidationError, ValidationMode, Validator, ValidatorSchema};
-use model_types::{Level, Namespace, Scope};
+use model_types::{Namespace, Scope, ScopeLevel};
 
-use crate::caller::Kind;
-use crate::entities::{CLUSTER_ID, Type, parts};
-use crate::head::{Principals, is_id};
+use crate::caller::PrincipalKind;
+use crate::entities::{CLUSTER_ID, EntityKind, parts};
+use crate::head::{PrincipalMatcher, is_id};
 use crate::resource::LEVELS;
 use crate::statement::Statement;
-use crate::syntax::{self, Fault, on_own_stack, start};
+use crate::syntax::{self, PolicyDiagnostic, on_own_stack, start};
 
 /// Strongroom's Cedar schema, in Cedar schema syntax.
 pub const SCHEMA: &str = include_str!("strongroom.cedarschema");
 
-const FAULTS_MAX: usize = 16;
+const DIAGNOSTICS_MAX: usize = 16;
 /// The Cedar validation level. Conditions may read attributes of the request's own entities, but
 /// not of referenced or literal entities.
-const LEVEL: u32 = 1;
+const VALIDATION_LEVEL: u32 = 1;
 
 pub(crate) static VALIDATOR: LazyLock<Validator> = LazyLock::new(|| {
     let parsed = ValidatorSchema::from_cedarschema_str(SCHEMA, Extensions::all_available());
@@ -34,25 +34,26 @@ pub(crate) static VALIDATOR: LazyLock<Validator> = LazyLock::new(|| {
 ///
 /// Cedar checks each statement against every action. That takes milliseconds, and far longer in the
 /// worst case, so do not call this on an async worker thread.
-pub fn check(scope: &Scope, text: &str) -> Result<(), Vec<Fault>> {
+pub fn check(scope: &Scope, text: &str) -> Result<(), Vec<PolicyDiagnostic>> {
     let mut faults = match syntax::parse(text) {
         Ok(statements) => on_own_stack(|| {
-            let each =
-                statements.into_iter().flat_map(|one| faults(scope, text, &Statement::new(one)));
-            each.take(FAULTS_MAX).collect()
+            let each = statements
+                .into_iter()
+                .flat_map(|one| check_statement(scope, text, &Statement::new(one)));
+            each.take(DIAGNOSTICS_MAX).collect()
         }),
         Err(faults) => faults,
     };
     faults.sort();
     faults.dedup();
-    faults.truncate(FAULTS_MAX);
+    faults.truncate(DIAGNOSTICS_MAX);
     if faults.is_empty() { Ok(()) } else { Err(faults) }
 }
 
-fn faults(scope: &Scope, text: &str, statement: &Statement) -> Vec<Fault> {
+fn check_statement(scope: &Scope, text: &str, statement: &Statement) -> Vec<PolicyDiagnostic> {
     let cedar = &statement.cedar;
     let offset = start(cedar.loc());
-    let mut faults = invalid(statement);
+    let mut faults = schema_errors(statement);
     for uid in [
         cedar.principal_constraint().as_inner().get_euid(),
         cedar.resource_constraint().as_inner().get_euid(),
@@ -61,23 +62,30 @@ fn faults(scope: &Scope, text: &str, statement: &Statement) -> Vec<Fault> {
     .flatten()
     {
         let offset = uid.loc().map_or(offset, Loc::start);
-        faults.extend(impossible(scope, uid).map(|message| Fault::new(offset, message)));
+        faults.extend(
+            impossible_entity(scope, uid).map(|message| PolicyDiagnostic::new(offset, message)),
+        );
     }
     // Machine ids must appear unescaped, because the privilege-escalation check finds a machine's
     // policies by searching their text.
-    let is_hidden = |named: &Principals| matches!(named, Principals::One(Kind::Service, id) if id.starts_with("machine/") && !text.contains(&**id));
+    let is_hidden = |named: &PrincipalMatcher| matches!(named, PrincipalMatcher::One(PrincipalKind::Service, id) if id.starts_with("machine/") && !text.contains(&**id));
     if statement.named().any(is_hidden) {
-        faults.push(Fault::new(offset, "write the id of a machine without escapes"));
+        faults.push(PolicyDiagnostic::new(offset, "write the id of a machine without escapes"));
     }
     // Report a statement that never applies only if it has no other error, which would be the
     // actual cause.
     if faults.is_empty() {
-        faults.extend(idle(scope, statement).map(|message| Fault::new(offset, message)));
+        faults.extend(
+            never_applies(scope, statement).map(|message| PolicyDiagnostic::new(offset, message)),
+        );
     }
     for (name, annotation) in cedar.annotations() {
         if !matches!(name.as_ref(), "id" | "description") {
             let message = format!("the only annotations are @id and @description, got @{name}");
-            faults.push(Fault::new(annotation.loc.as_ref().map_or(offset, Loc::start), message));
+            faults.push(PolicyDiagnostic::new(
+                annotation.loc.as_ref().map_or(offset, Loc::start),
+                message,
+            ));
         }
     }
     faults.sort();
@@ -86,11 +94,11 @@ fn faults(scope: &Scope, text: &str, statement: &Statement) -> Vec<Fault> {
     faults
 }
 
-fn invalid(statement: &Statement) -> Vec<Fault> {
-    let is_not_only_on_keys = statement.reaches(Level::Key)
-        && (statement.reaches(Level::Namespace) || statement.reaches(Level::Cluster));
+fn schema_errors(statement: &Statement) -> Vec<PolicyDiagnostic> {
+    let is_not_only_on_keys = statement.reaches(ScopeLevel::Key)
+        && (statement.reaches(ScopeLevel::Namespace) || statement.reaches(ScopeLevel::Cluster));
     let fault = |error: &ValidationError| {
-        let mut fault = Fault::of_cedar(error, start(statement.cedar.loc()));
+        let mut fault = PolicyDiagnostic::from_cedar(error, start(statement.cedar.loc()));
         if let ValidationError::UnrecognizedActionId(unknown) = error
             && let Some(at) = fault.message.find("did you mean")
         {
@@ -109,13 +117,13 @@ fn invalid(statement: &Statement) -> Vec<Fault> {
     let types = Typechecker::new(VALIDATOR.schema(), ValidationMode::Strict);
     for (_, check) in types.typecheck_by_request_env(statement.cedar.template()) {
         if let PolicyCheck::Fail(errors) | PolicyCheck::Irrelevant(errors, _) = check
-            && errors.len() >= FAULTS_MAX
+            && errors.len() >= DIAGNOSTICS_MAX
         {
             return errors.iter().map(fault).collect();
         }
     }
     let set = PolicySet::singleton(statement.cedar.clone());
-    let result = VALIDATOR.validate_with_level(&set, ValidationMode::Strict, LEVEL);
+    let result = VALIDATOR.validate_with_level(&set, ValidationMode::Strict, VALIDATION_LEVEL);
     result.validation_errors().map(fault).collect()
 }
 
@@ -128,23 +136,23 @@ fn nearest_action(unknown: &str) -> String {
 }
 
 /// Returns an error message if no request in `scope` can involve this entity.
-pub(crate) fn impossible(scope: &Scope, uid: &EntityUID) -> Option<String> {
+pub(crate) fn impossible_entity(scope: &Scope, uid: &EntityUID) -> Option<String> {
     let (ours, id) = parts(uid);
     match ours? {
-        Type::Principal(Kind::Token) => (!is_id(id)).then(|| {
+        EntityKind::Principal(PrincipalKind::Token) => (!is_id(id)).then(|| {
             "a Token is named by its id of 32 lower-case hexadecimal digits; for its name use \
              principal.name in a condition"
                 .into()
         }),
-        Type::Resource(Level::Key) => (!is_id(id)).then(|| {
+        EntityKind::Resource(ScopeLevel::Key) => (!is_id(id)).then(|| {
             "a Key is named by its id of 32 lower-case hexadecimal digits; for its name use \
              resource.name in a condition"
                 .into()
         }),
-        Type::Resource(Level::Cluster) => {
+        EntityKind::Resource(ScopeLevel::Cluster) => {
             (id != CLUSTER_ID).then(|| format!("the only Cluster is Cluster::\"{CLUSTER_ID}\""))
         }
-        Type::Resource(Level::Namespace) => match scope.namespace() {
+        EntityKind::Resource(ScopeLevel::Namespace) => match scope.namespace() {
             Some(own) => (own != id).then(|| {
                 format!("a policy of the namespace {own} never applies to another namespace")
             }),
@@ -152,14 +160,16 @@ pub(crate) fn impossible(scope: &Scope, uid: &EntityUID) -> Option<String> {
                 Namespace::new(id).err().map(|error| format!("the name of a Namespace {error}"))
             }
         },
-        Type::Principal(Kind::User | Kind::Service) | Type::Group => misnamed(id).map(Into::into),
-        Type::Action => None,
+        EntityKind::Principal(PrincipalKind::User | PrincipalKind::Service) | EntityKind::Group => {
+            binding_syntax_hint(id).map(Into::into)
+        }
+        EntityKind::Action => None,
     }
 }
 
 /// Detects principal ids written in role binding syntax, such as `user:...`. A `forbid` with such
 /// an id would never match.
-fn misnamed(id: &str) -> Option<&'static str> {
+fn binding_syntax_hint(id: &str) -> Option<&'static str> {
     if ["user:", "service:", "group:"].iter().any(|kind| id.starts_with(kind)) {
         return Some("in a policy, leave out the kind and its colon: \"<issuer>/<subject>\"");
     }
@@ -171,8 +181,8 @@ fn misnamed(id: &str) -> Option<&'static str> {
 
 /// Returns an error message if the statement's principal, action and resource constraints match no
 /// request in `scope`.
-fn idle(scope: &Scope, statement: &Statement) -> Option<String> {
-    let reason = if *statement.principals() == Principals::Nobody {
+fn never_applies(scope: &Scope, statement: &Statement) -> Option<String> {
+    let reason = if *statement.principals() == PrincipalMatcher::Unsatisfiable {
         "a principal is a User, a Service or a Token; for a Group write `principal in`".into()
     } else if statement.rights().next().is_none() {
         "it names no action; for a group of actions write `action in`".into()

@@ -8,11 +8,11 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cedar_policy_core::ast::{self, ExtensionFunction, Value};
 use cedar_policy_core::extensions::Extensions;
-use model_types::{Algorithm, Export, Level, Purpose, Right, RightGroup, Roles, Time};
+use model_types::{Algorithm, Export, Purpose, Right, RightGroup, Roles, ScopeLevel, Time};
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use sha2::{Digest, Sha256};
 
-use crate::attributes::Mentions;
+use crate::attributes::AttributeSet;
 use crate::caller::Caller;
 
 const AAD_TEXT_MAX: usize = 1_024;
@@ -34,8 +34,8 @@ pub struct Context<'a> {
     pub is_sealed: bool,
     /// The properties of the key that `create_key` would create. Policies see `None` as three empty
     /// strings.
-    pub making: Option<(Algorithm, Purpose, Export)>,
-    pub giving: Roles,
+    pub new_key: Option<(Algorithm, Purpose, Export)>,
+    pub granted_roles: Roles,
 }
 
 /// Omits the additional authenticated data (AAD), which must not appear in logs.
@@ -47,8 +47,8 @@ impl fmt::Debug for Context<'_> {
             .field("is_forwarded", &self.is_forwarded)
             .field("version", &self.version)
             .field("is_sealed", &self.is_sealed)
-            .field("making", &self.making)
-            .field("giving", &self.giving)
+            .field("making", &self.new_key)
+            .field("giving", &self.granted_roles)
             .finish_non_exhaustive()
     }
 }
@@ -60,60 +60,73 @@ impl Context<'_> {
         self.source.map_or(Ipv4Addr::UNSPECIFIED.into(), |source| source.to_canonical())
     }
 
-    pub(crate) fn second(&self) -> Time {
+    pub(crate) fn truncated_time(&self) -> Time {
         Time(self.now.0 - self.now.0 % 1_000)
     }
 
     /// Builds the Cedar context from the `wanted` attributes that exist for this action.
-    pub(crate) fn record(&self, caller: &Caller, right: Right, wanted: Mentions) -> ast::Context {
-        let wanted = wanted.without(lacked_by(right));
+    pub(crate) fn to_cedar(
+        &self,
+        caller: &Caller,
+        right: Right,
+        wanted: AttributeSet,
+    ) -> ast::Context {
+        let wanted = wanted.without(undefined_attributes(right));
         let mut record = BTreeMap::from([("break_glass".into(), false.into())]);
-        let mut put = |one: Mentions, name: &str, value: &dyn Fn() -> Value| {
+        let mut put = |one: AttributeSet, name: &str, value: &dyn Fn() -> Value| {
             if wanted.contains(one) {
                 record.insert(name.into(), value());
             }
         };
-        put(Mentions::METHOD, "method", &|| caller.method().as_str().into());
-        put(Mentions::MFA, "mfa", &|| caller.mfa().into());
-        put(Mentions::SOURCE, "source", &|| ip(self.address()));
-        put(Mentions::NOW, "now", &|| datetime(self.second()));
-        put(Mentions::FORWARDED, "forwarded", &|| self.is_forwarded.into());
+        put(AttributeSet::METHOD, "method", &|| caller.method().as_str().into());
+        put(AttributeSet::MFA, "mfa", &|| caller.mfa().into());
+        put(AttributeSet::SOURCE, "source", &|| ip(self.address()));
+        put(AttributeSet::NOW, "now", &|| datetime(self.truncated_time()));
+        put(AttributeSet::FORWARDED, "forwarded", &|| self.is_forwarded.into());
         if self.aad.len() <= AAD_TEXT_MAX
             && let Ok(text) = str::from_utf8(self.aad)
         {
-            put(Mentions::AAD_TEXT, "aad", &|| text.into());
+            put(AttributeSet::AAD_TEXT, "aad", &|| text.into());
         }
-        put(Mentions::AAD_PAIRS, "aad_pairs", &|| pairs(self.aad).into());
-        put(Mentions::AAD_SHA256, "aad_sha256", &|| hex::encode(Sha256::digest(self.aad)).into());
-        put(Mentions::VERSION, "version", &|| i64::from(self.version).into());
-        put(Mentions::SEALED, "sealed", &|| self.is_sealed.into());
-        let making = self.making;
-        put(Mentions::ALGORITHM, "algorithm", &|| making.map_or("", |key| key.0.as_str()).into());
-        put(Mentions::PURPOSE, "purpose", &|| making.map_or("", |key| key.1.as_str()).into());
-        put(Mentions::EXPORT, "export", &|| making.map_or("", |key| key.2.as_str()).into());
-        put(Mentions::ROLES, "roles", &|| {
-            Value::set(self.giving.iter().map(|role| role.as_str().into()), None)
+        put(AttributeSet::AAD_PAIRS, "aad_pairs", &|| pairs(self.aad).into());
+        put(AttributeSet::AAD_SHA256, "aad_sha256", &|| {
+            hex::encode(Sha256::digest(self.aad)).into()
+        });
+        put(AttributeSet::VERSION, "version", &|| i64::from(self.version).into());
+        put(AttributeSet::SEALED, "sealed", &|| self.is_sealed.into());
+        let making = self.new_key;
+        put(AttributeSet::ALGORITHM, "algorithm", &|| {
+            making.map_or("", |key| key.0.as_str()).into()
+        });
+        put(AttributeSet::PURPOSE, "purpose", &|| making.map_or("", |key| key.1.as_str()).into());
+        put(AttributeSet::EXPORT, "export", &|| making.map_or("", |key| key.2.as_str()).into());
+        put(AttributeSet::ROLES, "roles", &|| {
+            Value::set(self.granted_roles.iter().map(|role| role.as_str().into()), None)
         });
         ast::Context::Value(Arc::new(record))
     }
 }
 
 /// Returns the context attributes that the schema does not define for this action.
-fn lacked_by(right: Right) -> Mentions {
+fn undefined_attributes(right: Right) -> AttributeSet {
     use Right::{CreateBinding, CreateMachine, CreateMachineSecret, CreateToken, PutPolicy};
-    let aad = Mentions::AAD | Mentions::AAD_TEXT | Mentions::AAD_PAIRS | Mentions::AAD_SHA256;
-    let using = aad | Mentions::VERSION | Mentions::SEALED;
-    let making = Mentions::ALGORITHM | Mentions::PURPOSE | Mentions::EXPORT;
+    let aad = AttributeSet::AAD
+        | AttributeSet::AAD_TEXT
+        | AttributeSet::AAD_PAIRS
+        | AttributeSet::AAD_SHA256;
+    let using = aad | AttributeSet::VERSION | AttributeSet::SEALED;
+    let making = AttributeSet::ALGORITHM | AttributeSet::PURPOSE | AttributeSet::EXPORT;
     let giving = [CreateToken, CreateBinding, CreateMachine, CreateMachineSecret, PutPolicy];
-    if right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]) && right.levels() == [Level::Key]
+    if right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys])
+        && right.levels() == [ScopeLevel::Key]
     {
-        making | Mentions::ROLES
+        making | AttributeSet::ROLES
     } else if right == Right::CreateKey {
-        using | Mentions::ROLES
+        using | AttributeSet::ROLES
     } else if giving.contains(&right) {
         using | making
     } else {
-        using | making | Mentions::ROLES
+        using | making | AttributeSet::ROLES
     }
 }
 
@@ -147,15 +160,15 @@ fn construct(constructor: &ExtensionFunction, text: String) -> Value {
 /// returns an empty list.
 fn pairs(aad: &[u8]) -> Vec<String> {
     let mut json = serde_json::Deserializer::from_slice(aad);
-    let pairs = json.deserialize_map(Pairs);
+    let pairs = json.deserialize_map(AadPairsVisitor);
     pairs.and_then(|pairs| json.end().map(|()| pairs)).unwrap_or_default()
 }
 
 /// A visitor for AAD pairs that rejects duplicate names. A map would hide them, and JSON parsers
 /// disagree on which value wins.
-struct Pairs;
+struct AadPairsVisitor;
 
-impl<'de> Visitor<'de> for Pairs {
+impl<'de> Visitor<'de> for AadPairsVisitor {
     type Value = Vec<String>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

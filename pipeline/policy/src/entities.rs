@@ -6,9 +6,9 @@ use std::sync::{Arc, LazyLock};
 use cedar_policy_core::ast::{Eid, Entity, EntityType, EntityUID, Value};
 use cedar_policy_core::entities::{Entities, NoEntitiesSchema, TCComputation};
 use cedar_policy_core::extensions::Extensions;
-use model_types::{KeyName, Label, Level, Right, Time};
+use model_types::{KeyName, Label, Right, ScopeLevel, Time};
 
-use crate::caller::{Caller, Kind};
+use crate::caller::{Caller, PrincipalKind};
 use crate::context::datetime;
 use crate::groups::groups_of;
 use crate::resource::{KeyFacts, NamespaceFacts, Resource};
@@ -18,23 +18,23 @@ pub(crate) const CLUSTER_ID: &str = "cluster";
 
 /// The entity types of the schema.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Type {
-    Principal(Kind),
+pub(crate) enum EntityKind {
+    Principal(PrincipalKind),
     Group,
     Action,
-    Resource(Level),
+    Resource(ScopeLevel),
 }
 
-static TYPES: LazyLock<[(Type, EntityType); 8]> = LazyLock::new(|| {
+static TYPES: LazyLock<[(EntityKind, EntityType); 8]> = LazyLock::new(|| {
     [
-        (Type::Principal(Kind::User), "User"),
-        (Type::Principal(Kind::Service), "Service"),
-        (Type::Principal(Kind::Token), "Token"),
-        (Type::Group, "Group"),
-        (Type::Action, "Action"),
-        (Type::Resource(Level::Cluster), "Cluster"),
-        (Type::Resource(Level::Namespace), "Namespace"),
-        (Type::Resource(Level::Key), "Key"),
+        (EntityKind::Principal(PrincipalKind::User), "User"),
+        (EntityKind::Principal(PrincipalKind::Service), "Service"),
+        (EntityKind::Principal(PrincipalKind::Token), "Token"),
+        (EntityKind::Group, "Group"),
+        (EntityKind::Action, "Action"),
+        (EntityKind::Resource(ScopeLevel::Cluster), "Cluster"),
+        (EntityKind::Resource(ScopeLevel::Namespace), "Namespace"),
+        (EntityKind::Resource(ScopeLevel::Key), "Key"),
     ]
     .map(|(ours, name)| (ours, name.parse().expect("it is an identifier")))
 });
@@ -43,14 +43,14 @@ static TYPES: LazyLock<[(Type, EntityType); 8]> = LazyLock::new(|| {
 /// so that a `forbid` on a group applies to it.
 static ACTIONS: LazyLock<Vec<Arc<Entity>>> = LazyLock::new(|| {
     let action = |right: &Right| {
-        let groups = groups_of(*right).map(|group| Type::Action.uid(group));
-        entity(Type::Action.uid(right.as_str()), [], groups, &BTreeMap::new())
+        let groups = groups_of(*right).map(|group| EntityKind::Action.uid(group));
+        entity(EntityKind::Action.uid(right.as_str()), [], groups, &BTreeMap::new())
     };
     Right::ALL.iter().map(action).collect()
 });
 
-impl Type {
-    pub(crate) fn of(cedar: &EntityType) -> Option<Self> {
+impl EntityKind {
+    pub(crate) fn from_cedar(cedar: &EntityType) -> Option<Self> {
         TYPES.iter().find(|one| one.1 == *cedar).map(|one| one.0)
     }
 
@@ -61,13 +61,13 @@ impl Type {
 }
 
 /// Splits a Cedar entity UID into its type (`None` if not in the schema) and its id.
-pub(crate) fn parts(uid: &EntityUID) -> (Option<Type>, &str) {
-    (Type::of(uid.entity_type()), uid.eid().as_ref())
+pub(crate) fn parts(uid: &EntityUID) -> (Option<EntityKind>, &str) {
+    (EntityKind::from_cedar(uid.entity_type()), uid.eid().as_ref())
 }
 
 /// The Cedar entities that policy conditions can read for one request.
 #[derive(Debug)]
-pub(crate) struct World {
+pub(crate) struct RequestEntities {
     pub(crate) principal: Arc<EntityUID>,
     pub(crate) action: Arc<EntityUID>,
     pub(crate) resource: Arc<EntityUID>,
@@ -76,7 +76,7 @@ pub(crate) struct World {
     pub(crate) bytes: usize,
 }
 
-impl World {
+impl RequestEntities {
     /// Builds the entities for a request. `named` lists further actions that policy conditions
     /// refer to.
     pub(crate) fn new(
@@ -102,7 +102,7 @@ impl World {
         let principal = Arc::new(own[0].uid().clone());
         named.insert(right);
         own.extend(named.iter().map(|right| Arc::clone(&ACTIONS[right as usize])));
-        let bytes = estimate(caller, resource, own.len());
+        let bytes = estimate_bytes(caller, resource, own.len());
         let entities = Entities::new()
             .add_entities(
                 own,
@@ -116,7 +116,7 @@ impl World {
     }
 }
 
-fn estimate(caller: &Caller, resource: &Resource<'_>, entities: usize) -> usize {
+fn estimate_bytes(caller: &Caller, resource: &Resource<'_>, entities: usize) -> usize {
     let labels = |labels: &BTreeMap<Label, Label>| -> usize {
         let texts = labels.iter().map(|(name, value)| name.as_str().len() + value.as_str().len());
         texts.map(|bytes| 300 + bytes).sum::<usize>() + if labels.is_empty() { 0 } else { 1_500 }
@@ -128,11 +128,11 @@ fn estimate(caller: &Caller, resource: &Resource<'_>, entities: usize) -> usize 
 }
 
 fn principal(caller: &Caller) -> Arc<Entity> {
-    let uid = Type::Principal(caller.kind()).uid(caller.id());
-    let groups = caller.groups().iter().map(|group| Type::Group.uid(group));
+    let uid = EntityKind::Principal(caller.kind()).uid(caller.id());
+    let groups = caller.groups().iter().map(|group| EntityKind::Group.uid(group));
     let attributes = match caller.kind() {
-        Kind::Token => vec![("name", caller.name().into())],
-        Kind::User | Kind::Service => {
+        PrincipalKind::Token => vec![("name", caller.name().into())],
+        PrincipalKind::User | PrincipalKind::Service => {
             let (issuer, subject) = caller.id().split_once('/').unwrap_or((caller.id(), ""));
             vec![("issuer", issuer.into()), ("subject", subject.into())]
         }
@@ -141,11 +141,11 @@ fn principal(caller: &Caller) -> Arc<Entity> {
 }
 
 pub(crate) fn cluster() -> EntityUID {
-    Type::Resource(Level::Cluster).uid(CLUSTER_ID)
+    EntityKind::Resource(ScopeLevel::Cluster).uid(CLUSTER_ID)
 }
 
 pub(crate) fn namespace_uid(facts: &NamespaceFacts<'_>) -> EntityUID {
-    Type::Resource(Level::Namespace).uid(facts.name)
+    EntityKind::Resource(ScopeLevel::Namespace).uid(facts.name)
 }
 
 fn namespace(facts: &NamespaceFacts<'_>) -> Arc<Entity> {
@@ -165,7 +165,7 @@ fn key(namespace: &NamespaceFacts<'_>, name: &KeyName, key: Option<&KeyFacts<'_>
     ];
     let (ancestors, none) = ([namespace_uid(namespace), cluster()], BTreeMap::new());
     let labels = key.map_or(&none, |key| key.labels);
-    entity(Type::Resource(Level::Key).uid(&id), attributes, ancestors, labels)
+    entity(EntityKind::Resource(ScopeLevel::Key).uid(&id), attributes, ancestors, labels)
 }
 
 fn entity(

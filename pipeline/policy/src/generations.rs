@@ -14,7 +14,7 @@ use foldhash::fast::RandomState;
 const ENTRY_BYTES: usize = 128;
 
 /// A cache with a young and an old generation, each of about `BYTES` bytes.
-pub(crate) struct Generations<V, const BYTES: usize>(RwLock<[Generation<V>; 2]>);
+pub(crate) struct GenerationalCache<V, const BYTES: usize>(RwLock<[Generation<V>; 2]>);
 
 struct Generation<V> {
     /// Each cached value with its size. The hasher must be fast: keys are long, and every request
@@ -23,7 +23,7 @@ struct Generation<V> {
     bytes: usize,
 }
 
-impl<V, const BYTES: usize> Generations<V, BYTES> {
+impl<V, const BYTES: usize> GenerationalCache<V, BYTES> {
     pub(crate) fn get(&self, key: &[u8]) -> Option<Arc<V>> {
         let (value, bytes) = {
             let both = self.0.read().unwrap_or_else(PoisonError::into_inner);
@@ -57,7 +57,7 @@ impl<V, const BYTES: usize> Generations<V, BYTES> {
     }
 }
 
-impl<V, const BYTES: usize> Default for Generations<V, BYTES> {
+impl<V, const BYTES: usize> Default for GenerationalCache<V, BYTES> {
     fn default() -> Self {
         Self(RwLock::default())
     }
@@ -69,7 +69,7 @@ impl<V> Default for Generation<V> {
     }
 }
 
-impl<V, const BYTES: usize> fmt::Debug for Generations<V, BYTES> {
+impl<V, const BYTES: usize> fmt::Debug for GenerationalCache<V, BYTES> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Generations").finish_non_exhaustive()
     }
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn a_flood_stays_within_the_bound_and_spares_what_is_in_use() {
-        let map = Generations::<u32, 10_000>::default();
+        let map = GenerationalCache::<u32, 10_000>::default();
         let first = Arc::downgrade(&map.insert(b"unused", 0, 860));
         map.insert(b"used", 7, 860);
         let mut flood = Vec::new();

@@ -6,52 +6,56 @@
 use cedar_policy_core::ast::{
     ActionConstraint, EntityReference, EntityUID, PrincipalOrResourceConstraint as Constraint,
 };
-use model_types::{KeyId, Level, Right};
+use model_types::{KeyId, Right, ScopeLevel};
 
-use crate::caller::{Caller, Kind};
-use crate::entities::{CLUSTER_ID, Type, parts};
+use crate::caller::{Caller, PrincipalKind};
+use crate::entities::{CLUSTER_ID, EntityKind, parts};
 use crate::groups::{is_effect_group, is_in};
 use crate::resource::{LEVELS, Resource};
 use crate::rights::Rights;
 
 /// The principal constraint of a Cedar statement. The strings are Cedar entity ids.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Principals {
+pub enum PrincipalMatcher {
     Any,
-    All(Kind),
-    One(Kind, String),
+    All(PrincipalKind),
+    One(PrincipalKind, String),
     /// The members of a group, optionally restricted to one principal type.
-    Group(Option<Kind>, String),
-    Nobody,
+    Group(Option<PrincipalKind>, String),
+    Unsatisfiable,
 }
 
-impl Principals {
+impl PrincipalMatcher {
     pub(crate) fn new(head: &Constraint) -> Self {
-        let named = |reference, kind: Option<Kind>, takes_members: bool| {
-            let EntityReference::EUID(uid) = reference else { return Self::Nobody };
+        let named = |reference, kind: Option<PrincipalKind>, takes_members: bool| {
+            let EntityReference::EUID(uid) = reference else { return Self::Unsatisfiable };
             match parts(&uid) {
-                (Some(Type::Principal(own)), id) if kind.is_none_or(|kind| kind == own) => {
+                (Some(EntityKind::Principal(own)), id) if kind.is_none_or(|kind| kind == own) => {
                     Self::One(own, id.into())
                 }
-                (Some(Type::Group), id) if takes_members => Self::Group(kind, id.into()),
-                _ => Self::Nobody,
+                (Some(EntityKind::Group), id) if takes_members => Self::Group(kind, id.into()),
+                _ => Self::Unsatisfiable,
             }
         };
         let kind = |cedar| {
-            if let Some(Type::Principal(kind)) = Type::of(cedar) { Some(kind) } else { None }
+            if let Some(EntityKind::Principal(kind)) = EntityKind::from_cedar(cedar) {
+                Some(kind)
+            } else {
+                None
+            }
         };
         match head {
             Constraint::Any => Self::Any,
             Constraint::Eq(one) => named(one.clone(), None, false),
             Constraint::In(one) => named(one.clone(), None, true),
-            Constraint::Is(cedar) => kind(cedar).map_or(Self::Nobody, Self::All),
+            Constraint::Is(cedar) => kind(cedar).map_or(Self::Unsatisfiable, Self::All),
             Constraint::IsIn(cedar, one) => {
-                kind(cedar).map_or(Self::Nobody, |kind| named(one.clone(), Some(kind), true))
+                kind(cedar).map_or(Self::Unsatisfiable, |kind| named(one.clone(), Some(kind), true))
             }
         }
     }
 
-    pub(crate) fn include(&self, caller: &Caller) -> bool {
+    pub(crate) fn matches(&self, caller: &Caller) -> bool {
         match self {
             Self::Any => true,
             Self::All(kind) => *kind == caller.kind(),
@@ -59,7 +63,7 @@ impl Principals {
             Self::Group(kind, id) => {
                 kind.is_none_or(|kind| kind == caller.kind()) && caller.is_in(id)
             }
-            Self::Nobody => false,
+            Self::Unsatisfiable => false,
         }
     }
 }
@@ -83,69 +87,71 @@ pub(crate) fn has_effect_group(head: &ActionConstraint) -> bool {
 
 fn action(uid: &EntityUID) -> Option<&str> {
     let (ours, id) = parts(uid);
-    (ours == Some(Type::Action)).then_some(id)
+    (ours == Some(EntityKind::Action)).then_some(id)
 }
 
 /// The resource constraint of a Cedar statement.
 #[derive(Debug)]
-pub(crate) struct Resources {
+pub(crate) struct ResourceMatcher {
     levels: [bool; 3],
-    within: Place,
+    within: ResourceScope,
 }
 
 #[derive(Debug)]
-enum Place {
+enum ResourceScope {
     Cluster,
     Namespace(String),
     Key(KeyId),
     AbsentKey,
-    Nowhere,
+    Unsatisfiable,
 }
 
-impl Resources {
+impl ResourceMatcher {
     pub(crate) fn new(head: &Constraint) -> Self {
-        let (named, within) =
-            head.get_euid().map_or((Level::Cluster, Place::Cluster), |uid| match parts(uid) {
-                (Some(Type::Resource(level)), id) => (level, Place::new(level, id)),
-                _ => (Level::Cluster, Place::Nowhere),
-            });
+        let (named, within) = head.get_euid().map_or(
+            (ScopeLevel::Cluster, ResourceScope::Cluster),
+            |uid| match parts(uid) {
+                (Some(EntityKind::Resource(level)), id) => (level, ResourceScope::new(level, id)),
+                _ => (ScopeLevel::Cluster, ResourceScope::Unsatisfiable),
+            },
+        );
         let levels = LEVELS.map(|level| match head {
             Constraint::Any | Constraint::In(_) => level >= named,
             Constraint::Eq(_) => level == named,
             Constraint::Is(cedar) | Constraint::IsIn(cedar, _) => {
-                level >= named && Type::of(cedar) == Some(Type::Resource(level))
+                level >= named && EntityKind::from_cedar(cedar) == Some(EntityKind::Resource(level))
             }
         });
         Self { levels, within }
     }
 
     /// Whether the constraint can match a resource at this level (cluster, namespace or key).
-    pub(crate) fn reach(&self, level: Level) -> bool {
-        self.levels[level as usize] && !matches!(self.within, Place::Nowhere)
+    pub(crate) fn can_match(&self, level: ScopeLevel) -> bool {
+        self.levels[level as usize] && !matches!(self.within, ResourceScope::Unsatisfiable)
     }
 
-    pub(crate) fn include(&self, resource: &Resource<'_>) -> bool {
+    pub(crate) fn matches(&self, resource: &Resource<'_>) -> bool {
         self.levels[resource.level() as usize]
             && match &self.within {
-                Place::Cluster => true,
-                Place::Namespace(name) => {
+                ResourceScope::Cluster => true,
+                ResourceScope::Namespace(name) => {
                     resource.namespace().is_some_and(|facts| facts.name.as_str() == name)
                 }
-                Place::Key(id) => resource.key().is_some_and(|key| key.id == *id),
-                Place::AbsentKey => matches!(resource, Resource::AbsentKey(..)),
-                Place::Nowhere => false,
+                ResourceScope::Key(id) => resource.key().is_some_and(|key| key.id == *id),
+                ResourceScope::AbsentKey => matches!(resource, Resource::AbsentKey(..)),
+                ResourceScope::Unsatisfiable => false,
             }
     }
 }
 
-impl Place {
-    fn new(level: Level, id: &str) -> Self {
+impl ResourceScope {
+    fn new(level: ScopeLevel, id: &str) -> Self {
         match level {
-            Level::Cluster if id == CLUSTER_ID => Self::Cluster,
-            Level::Namespace => Self::Namespace(id.into()),
-            Level::Key if id.is_empty() => Self::AbsentKey,
-            Level::Key if is_id(id) => KeyId::parse(id).map_or(Self::Nowhere, Self::Key),
-            Level::Cluster | Level::Key => Self::Nowhere,
+            ScopeLevel::Cluster if id == CLUSTER_ID => Self::Cluster,
+            ScopeLevel::Namespace => Self::Namespace(id.into()),
+            ScopeLevel::Key if id.is_empty() => Self::AbsentKey,
+            ScopeLevel::Key if is_id(id) => KeyId::parse(id).map_or(Self::Unsatisfiable, Self::Key),
+            ScopeLevel::Cluster | ScopeLevel::Key => Self::Unsatisfiable,
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Authorization with roles and Cedar policies.
 //!
-//! A [`Question`] contains every input of a decision: this crate has no I/O and no clock. Roles are
+//! A [`AccessQuery`] contains every input of a decision: this crate has no I/O and no clock. Roles are
 //! checked without Cedar. Cedar evaluates only the conditions of statements whose principal, action
-//! and resource constraints match (the *slice*), and [`Verdicts`] caches the results. The caller
+//! and resource constraints match (the *slice*), and [`VerdictCache`] caches the results. The caller
 //! must enforce frozen namespaces.
 //!
 //! Unlike in standard Cedar, a `forbid` whose evaluation fails denies the request.
@@ -31,19 +31,19 @@ mod syntax;
 mod tests;
 mod verdict;
 
-pub use attributes::Mentions;
-pub use cache::Verdicts;
-pub use caller::{Caller, Kind};
+pub use attributes::AttributeSet;
+pub use cache::VerdictCache;
+pub use caller::{Caller, PrincipalKind};
 pub use check::{SCHEMA, check};
 pub use context::Context;
-pub use head::Principals;
+pub use head::PrincipalMatcher;
 pub use lint::{LintReport, Reference, Referent, lint};
 pub use policy::Policy;
-pub use query::Question;
+pub use query::AccessQuery;
 pub use reference::ROLES;
 pub use resource::{KeyFacts, NamespaceFacts, Resource};
-pub use rules::{Match, Rules};
+pub use rules::{PolicyMatch, Rules};
 pub use slice::decide;
 pub use statement::{Effect, Statement};
-pub use syntax::Fault;
+pub use syntax::PolicyDiagnostic;
 pub use verdict::Verdict;

@@ -17,13 +17,13 @@ pub use self::references::{Reference, Referent};
 use crate::check::VALIDATOR;
 use crate::policy::Policy;
 use crate::statement::Statement;
-use crate::syntax::{Fault, on_own_stack, start};
+use crate::syntax::{PolicyDiagnostic, on_own_stack, start};
 
 /// The result of [`lint`].
 #[derive(Debug, Default)]
 pub struct LintReport {
     /// Problems that can be found in the policy text without reading the cluster state.
-    pub warnings: Vec<Fault>,
+    pub warnings: Vec<PolicyDiagnostic>,
     /// The names that must exist in the cluster for the policy to work.
     pub references: Vec<Reference>,
 }
@@ -41,7 +41,7 @@ pub fn lint(policy: &Policy) -> LintReport {
             }
             if warnings.is_empty() && is_always_false(statement) {
                 let message = "this statement never applies: its conditions are always false";
-                warnings.push(Fault::new(start(statement.cedar.loc()), message));
+                warnings.push(PolicyDiagnostic::new(start(statement.cedar.loc()), message));
             }
             report.references.extend(references::in_head(statement));
             report.warnings.extend(warnings);

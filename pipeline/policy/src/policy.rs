@@ -12,7 +12,7 @@ use crate::syntax;
 pub struct Policy {
     scope: Scope,
     id: Name,
-    recorded: String,
+    audit_name: String,
     text: String,
     /// The SHA-256 of the policy text.
     pub(crate) digest: [u8; 32],
@@ -30,7 +30,7 @@ impl Policy {
         };
         let statements = syntax::parse(text).into_iter().flatten().map(Statement::new).collect();
         let digest = Sha256::digest(text).into();
-        Self { scope, id, recorded, text: text.into(), digest, statements }
+        Self { scope, id, audit_name: recorded, text: text.into(), digest, statements }
     }
 
     pub fn id(&self) -> &Name {
@@ -63,8 +63,8 @@ impl Policy {
     }
 
     /// Returns the name that identifies this policy in audit records.
-    pub fn recorded(&self) -> &str {
-        &self.recorded
+    pub fn audit_name(&self) -> &str {
+        &self.audit_name
     }
 
     /// Whether this policy denies the action because it cannot be parsed. Such a policy might

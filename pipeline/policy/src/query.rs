@@ -5,24 +5,24 @@ use std::sync::Arc;
 use cedar_policy_core::ast::{EntityUID, EntityUIDEntry, Request};
 use cedar_policy_core::evaluator::Evaluator;
 use cedar_policy_core::extensions::Extensions;
-use model_types::{Level, Right, Roles};
+use model_types::{Right, Roles, ScopeLevel};
 
-use crate::attributes::Mentions;
+use crate::attributes::AttributeSet;
 use crate::caller::Caller;
 use crate::context::Context;
-use crate::entities::World;
+use crate::entities::RequestEntities;
 use crate::resource::{LEVELS, Resource};
 use crate::rules::Rules;
-use crate::statement::{Needs, Statement};
+use crate::statement::{EvaluationNeeds, Statement};
 use crate::syntax::with_stack_for;
 
 /// Asks whether a caller may perform an action on a resource. Roles and rules of scopes that do not
 /// contain the resource are ignored.
 #[derive(Clone, Copy, Debug)]
-pub struct Question<'a> {
+pub struct AccessQuery<'a> {
     pub caller: &'a Caller,
     /// The roles bound directly to the caller: at cluster level, and in the resource's namespace.
-    pub held: [Roles; 2],
+    pub direct_roles: [Roles; 2],
     /// Whether the caller uses an emergency token from `recover-access`.
     pub is_recovery: bool,
     pub right: Right,
@@ -32,12 +32,12 @@ pub struct Question<'a> {
     pub context: Context<'a>,
 }
 
-impl<'a> Question<'a> {
-    pub(crate) fn rules_at(&self, level: Level) -> Option<&'a Rules> {
+impl<'a> AccessQuery<'a> {
+    pub(crate) fn rules_at(&self, level: ScopeLevel) -> Option<&'a Rules> {
         self.rules[level as usize].filter(|_| level <= self.resource.level())
     }
 
-    pub(crate) fn scopes(&self) -> impl Iterator<Item = (Level, &'a Rules)> {
+    pub(crate) fn scopes(&self) -> impl Iterator<Item = (ScopeLevel, &'a Rules)> {
         LEVELS.into_iter().filter_map(|level| Some((level, self.rules_at(level)?)))
     }
 
@@ -48,34 +48,34 @@ impl<'a> Question<'a> {
     /// Whether only the key's own policies can permit this request.
     pub(crate) fn is_policy_only(&self) -> bool {
         self.resource.key().is_some_and(|key| key.is_policy_only)
-            && !self.right.outlasts_policy_only()
+            && !self.right.is_exempt_from_policy_only()
     }
 
-    pub(crate) fn world(&self, needs: Needs) -> World {
-        World::new(self.caller, self.right, &self.resource, needs.actions)
+    pub(crate) fn entities(&self, needs: EvaluationNeeds) -> RequestEntities {
+        RequestEntities::new(self.caller, self.right, &self.resource, needs.actions)
     }
 
-    pub(crate) fn request(&self, world: &World, wanted: Mentions) -> Request {
+    pub(crate) fn request(&self, entities: &RequestEntities, wanted: AttributeSet) -> Request {
         let known = |uid: &Arc<EntityUID>| EntityUIDEntry::Known { euid: uid.clone(), loc: None };
         Request::new_unchecked(
-            known(&world.principal),
-            known(&world.action),
-            known(&world.resource),
-            Some(self.context.record(self.caller, self.right, wanted)),
+            known(&entities.principal),
+            known(&entities.action),
+            known(&entities.resource),
+            Some(self.context.to_cedar(self.caller, self.right, wanted)),
         )
     }
 
     /// Runs `work` with a Cedar evaluator that has the context attributes and stack space in
     /// `needs`.
-    pub(crate) fn evaluating<T>(
+    pub(crate) fn with_evaluator<T>(
         &self,
-        world: &World,
-        needs: Needs,
+        entities: &RequestEntities,
+        needs: EvaluationNeeds,
         work: impl FnOnce(&Evaluator<'_>) -> T,
     ) -> T {
         with_stack_for(needs.depth, || {
-            let request = self.request(world, needs.mentions);
-            work(&Evaluator::new(request, &world.entities, Extensions::all_available()))
+            let request = self.request(entities, needs.mentions);
+            work(&Evaluator::new(request, &entities.entities, Extensions::all_available()))
         })
     }
 }
@@ -83,11 +83,11 @@ impl<'a> Question<'a> {
 impl Statement {
     /// Evaluates the statement's conditions, ignoring its principal, action and resource
     /// constraints. Returns `None` on an evaluation error.
-    pub fn holds(&self, question: &Question<'_>) -> Option<bool> {
+    pub fn conditions_hold(&self, query: &AccessQuery<'_>) -> Option<bool> {
         if !self.is_conditional() {
             return Some(true);
         }
-        let world = question.world(self.needs);
-        question.evaluating(&world, self.needs, |evaluator| self.evaluate(evaluator))
+        let entities = query.entities(self.needs);
+        query.with_evaluator(&entities, self.needs, |evaluator| self.evaluate(evaluator))
     }
 }

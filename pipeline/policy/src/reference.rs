@@ -11,13 +11,13 @@ use std::sync::{Arc, LazyLock};
 use cedar_policy_core::ast::{self, EntityUID, PolicyID, PolicySet, SlotId, Template};
 use cedar_policy_core::authorizer::{AuthorizationError, Authorizer, Decision};
 use cedar_policy_core::parser::parse_policyset;
-use model_types::{Level, Right, Roles, TokenRole};
+use model_types::{Right, Roles, ScopeLevel, TokenRole};
 
-use crate::attributes::Mentions;
-use crate::entities::{Type, World, cluster, namespace_uid};
+use crate::attributes::AttributeSet;
+use crate::entities::{EntityKind, RequestEntities, cluster, namespace_uid};
 use crate::policy::Policy;
-use crate::query::Question;
-use crate::rules::Match;
+use crate::query::AccessQuery;
+use crate::rules::PolicyMatch;
 use crate::syntax::on_own_stack;
 use crate::verdict::Verdict;
 
@@ -37,23 +37,27 @@ static TEMPLATES: LazyLock<HashMap<TokenRole, Arc<Template>>> = LazyLock::new(||
 
 /// The policies that determined a decision, keyed by scope level and index, each with whether its
 /// evaluation failed.
-type Deciding<'a> = BTreeMap<(Level, usize), (&'a Arc<Policy>, bool)>;
+type DeterminingPolicies<'a> = BTreeMap<(ScopeLevel, usize), (&'a Arc<Policy>, bool)>;
 
 /// Whether Cedar's full authorizer reaches the same decision as `verdict`, based on the same
 /// policies.
-pub(crate) fn agrees(question: &Question<'_>, verdict: &Verdict) -> bool {
+pub(crate) fn agrees(query: &AccessQuery<'_>, verdict: &Verdict) -> bool {
     on_own_stack(|| {
         let all_actions = Right::ALL.iter().copied().collect();
-        let world = World::new(question.caller, question.right, &question.resource, all_actions);
-        let (is_permitted, permits) = authorize(question, &world, ast::Effect::Permit);
-        let (_, forbids) = authorize(question, &world, ast::Effect::Forbid);
+        let entities =
+            RequestEntities::new(query.caller, query.right, &query.resource, all_actions);
+        let (is_permitted, permits) = authorize(query, &entities, ast::Effect::Permit);
+        let (_, forbids) = authorize(query, &entities, ast::Effect::Forbid);
         verdict.is_allowed == (is_permitted && forbids.is_empty())
             && are_same(verdict.permits(), &permits)
             && are_same(verdict.forbids(), &forbids)
     })
 }
 
-fn are_same<'a>(ours: impl Iterator<Item = &'a Match>, cedars: &Deciding<'_>) -> bool {
+fn are_same<'a>(
+    ours: impl Iterator<Item = &'a PolicyMatch>,
+    cedars: &DeterminingPolicies<'_>,
+) -> bool {
     let cedars = cedars.values().map(|(policy, erred)| (Arc::as_ptr(policy), *erred));
     ours.map(|one| (Arc::as_ptr(&one.policy), one.erred)).eq(cedars)
 }
@@ -61,57 +65,58 @@ fn are_same<'a>(ours: impl Iterator<Item = &'a Match>, cedars: &Deciding<'_>) ->
 /// Runs Cedar on either the `permit` or the `forbid` statements. They run separately because Cedar
 /// does not report permits when a forbid applies.
 fn authorize<'a>(
-    question: &Question<'a>,
-    world: &World,
+    query: &AccessQuery<'a>,
+    entities: &RequestEntities,
     effect: ast::Effect,
-) -> (bool, Deciding<'a>) {
+) -> (bool, DeterminingPolicies<'a>) {
     let is_forbid = effect == ast::Effect::Forbid;
-    let (mut set, mut owners, mut deciding) = (PolicySet::new(), HashMap::new(), Deciding::new());
-    for (level, rules) in question.scopes() {
+    let (mut set, mut owners, mut deciding) =
+        (PolicySet::new(), HashMap::new(), DeterminingPolicies::new());
+    for (level, rules) in query.scopes() {
         let is_in_force = if is_forbid {
-            !is_exempt(question, level)
+            !is_exempt(query, level)
         } else {
-            level == Level::Key || !question.is_policy_only()
+            level == ScopeLevel::Key || !query.is_policy_only()
         };
-        for (place, policy) in rules.policies().iter().enumerate().filter(|_| is_in_force) {
-            if is_forbid && policy.blocks(question.right) {
-                deciding.insert((level, place), (policy, true));
+        for (index, policy) in rules.policies().iter().enumerate().filter(|_| is_in_force) {
+            if is_forbid && policy.blocks(query.right) {
+                deciding.insert((level, index), (policy, true));
             }
             for statement in policy.statements().iter().filter(|one| one.cedar.effect() == effect) {
                 let id = PolicyID::from_string(owners.len().to_string());
                 set.add(statement.cedar.new_id(id.clone())).expect("the id is new");
-                owners.insert(id, ((level, place), policy));
+                owners.insert(id, ((level, index), policy));
             }
         }
     }
-    if !is_forbid && !question.is_policy_only() {
-        link_roles(question, world, &mut set);
+    if !is_forbid && !query.is_policy_only() {
+        link_roles(query, entities, &mut set);
     }
 
-    let request = question.request(world, Mentions::WHOLE_CONTEXT);
-    let response = Authorizer::new().is_authorized(request, &set, &world.entities);
-    for (place, policy) in response.diagnostics.reason.iter().filter_map(|id| owners.get(id)) {
-        deciding.insert(*place, (policy, false));
+    let request = query.request(entities, AttributeSet::WHOLE_CONTEXT);
+    let response = Authorizer::new().is_authorized(request, &set, &entities.entities);
+    for (index, policy) in response.diagnostics.reason.iter().filter_map(|id| owners.get(id)) {
+        deciding.insert(*index, (policy, false));
     }
     for AuthorizationError::PolicyEvaluationError { id, .. } in &response.diagnostics.errors {
-        if is_forbid && let Some((place, policy)) = owners.get(id) {
-            deciding.insert(*place, (policy, true));
+        if is_forbid && let Some((index, policy)) = owners.get(id) {
+            deciding.insert(*index, (policy, true));
         }
     }
     (response.decision == Decision::Allow, deciding)
 }
 
-fn is_exempt(question: &Question<'_>, level: Level) -> bool {
+fn is_exempt(query: &AccessQuery<'_>, level: ScopeLevel) -> bool {
     let is_admin = |at: usize| {
-        let bound = question.rules[at].iter().flat_map(|rules| &rules.groups);
-        let own = bound.filter(|(group, _)| question.caller.groups().contains(group));
-        let mut roles = own.map(|(_, roles)| roles).chain([&question.held[at]]);
+        let bound = query.rules[at].iter().flat_map(|rules| &rules.groups);
+        let own = bound.filter(|(group, _)| query.caller.groups().contains(group));
+        let mut roles = own.map(|(_, roles)| roles).chain([&query.direct_roles[at]]);
         roles.any(|roles| roles.contains(TokenRole::Admin))
     };
-    question.right.is_about_access() && (question.is_recovery || (0..level as usize).any(is_admin))
+    query.right.is_access_control() && (query.is_recovery || (0..level as usize).any(is_admin))
 }
 
-fn link_roles(question: &Question<'_>, world: &World, set: &mut PolicySet) {
+fn link_roles(query: &AccessQuery<'_>, entities: &RequestEntities, set: &mut PolicySet) {
     let mut links = 0;
     let mut link = |principal: EntityUID, roles: Roles, scope: &EntityUID| {
         for role in roles.iter() {
@@ -123,11 +128,11 @@ fn link_roles(question: &Question<'_>, world: &World, set: &mut PolicySet) {
             set.add(linked.expect("a role has these two slots")).expect("the id is new");
         }
     };
-    let scopes = [Some(cluster()), question.resource.namespace().map(namespace_uid)];
+    let scopes = [Some(cluster()), query.resource.namespace().map(namespace_uid)];
     for (at, scope) in scopes.iter().flatten().enumerate() {
-        link(EntityUID::clone(&world.principal), question.held[at], scope);
-        for (group, roles) in question.rules[at].iter().flat_map(|rules| &rules.groups) {
-            link(Type::Group.uid(group), *roles, scope);
+        link(EntityUID::clone(&entities.principal), query.direct_roles[at], scope);
+        for (group, roles) in query.rules[at].iter().flat_map(|rules| &rules.groups) {
+            link(EntityKind::Group.uid(group), *roles, scope);
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use model_types::{
-    Algorithm, KeyId, KeyName, Label, Level, Namespace, Protection, Purpose, Revision, Time,
+    Algorithm, KeyId, KeyName, Label, Namespace, Protection, Purpose, Revision, ScopeLevel, Time,
 };
 
 /// The target of an authorization decision.
@@ -44,14 +44,15 @@ pub struct KeyFacts<'a> {
 }
 
 /// The scope levels from widest to narrowest, which is the order of the rules in an access query.
-pub(crate) const LEVELS: [Level; 3] = [Level::Cluster, Level::Namespace, Level::Key];
+pub(crate) const LEVELS: [ScopeLevel; 3] =
+    [ScopeLevel::Cluster, ScopeLevel::Namespace, ScopeLevel::Key];
 
 impl<'a> Resource<'a> {
-    pub(crate) fn level(&self) -> Level {
+    pub(crate) fn level(&self) -> ScopeLevel {
         match self {
-            Self::Cluster => Level::Cluster,
-            Self::Namespace(_) => Level::Namespace,
-            Self::Key(..) | Self::AbsentKey(..) => Level::Key,
+            Self::Cluster => ScopeLevel::Cluster,
+            Self::Namespace(_) => ScopeLevel::Namespace,
+            Self::Key(..) | Self::AbsentKey(..) => ScopeLevel::Key,
         }
     }
 

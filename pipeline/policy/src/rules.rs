@@ -19,12 +19,12 @@ pub struct Rules {
     pub(crate) matches: Matches,
     /// A digest of the revision and the ordered policy texts. Cache entries keyed by it can refer
     /// to policies by index, so they do not keep replaced policies in memory.
-    pub(crate) stamp: [u8; 16],
+    pub(crate) digest: [u8; 16],
 }
 
 /// A policy that applies to a request.
 #[derive(Clone, Debug)]
-pub struct Match {
+pub struct PolicyMatch {
     pub policy: Arc<Policy>,
     pub effect: Effect,
     /// Whether the policy denies because it could not be parsed or evaluated.
@@ -33,14 +33,14 @@ pub struct Match {
 
 /// How a matching policy affects a request: it permits, fails to evaluate, or forbids.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(crate) enum Way {
+pub(crate) enum MatchKind {
     Permits,
-    Errs,
+    Fails,
     Forbids,
 }
 
-/// Precomputed match results, indexed by policy and then by [`Way`].
-pub(crate) type Matches = Arc<[[Match; 3]]>;
+/// Precomputed match results, indexed by policy and then by [`MatchKind`].
+pub(crate) type Matches = Arc<[[PolicyMatch; 3]]>;
 
 impl Rules {
     /// Creates the rules of a scope. `groups` lists its group role bindings, by the group's Cedar
@@ -63,9 +63,11 @@ impl Rules {
         let ways = [(Effect::Permit, false), (Effect::Forbid, true), (Effect::Forbid, false)];
         let matches = policies
             .iter()
-            .map(|one| ways.map(|(effect, erred)| Match { policy: Arc::clone(one), effect, erred }))
+            .map(|one| {
+                ways.map(|(effect, erred)| PolicyMatch { policy: Arc::clone(one), effect, erred })
+            })
             .collect();
-        Self { revision, policies, groups: bound, matches, stamp }
+        Self { revision, policies, groups: bound, matches, digest: stamp }
     }
 
     pub fn revision(&self) -> Revision {

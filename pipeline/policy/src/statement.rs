@@ -4,16 +4,16 @@ use std::fmt;
 
 use cedar_policy_core::ast::{self, Expr, ExprKind, Literal, ValueKind, Var};
 use cedar_policy_core::evaluator::Evaluator;
-use model_types::{Level, Right, Scope};
+use model_types::{Right, Scope, ScopeLevel};
 
-use crate::attributes::Mentions;
+use crate::attributes::AttributeSet;
 use crate::caller::Caller;
-use crate::entities::{Type, parts};
+use crate::entities::{EntityKind, parts};
 use crate::groups::is_effect_group;
-use crate::head::{self, Principals, Resources};
+use crate::head::{self, PrincipalMatcher, ResourceMatcher};
 use crate::resource::Resource;
 use crate::rights::Rights;
-use crate::syntax::{Parsed, operands};
+use crate::syntax::{ParsedStatement, operands};
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Effect {
@@ -24,27 +24,27 @@ pub enum Effect {
 /// One parsed `permit` or `forbid` statement.
 pub struct Statement {
     effect: Effect,
-    principals: Principals,
+    principals: PrincipalMatcher,
     rights: Rights,
-    resources: Resources,
+    resources: ResourceMatcher,
     /// The principals and groups that appear as literals in the statement's conditions.
-    literals: Vec<Principals>,
+    literals: Vec<PrincipalMatcher>,
     pub(crate) has_effect_group: bool,
-    pub(crate) needs: Needs,
+    pub(crate) needs: EvaluationNeeds,
     pub(crate) cedar: ast::Policy,
 }
 
 /// The inputs and stack depth that are needed to evaluate a set of policy conditions.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Needs {
-    pub(crate) mentions: Mentions,
+pub(crate) struct EvaluationNeeds {
+    pub(crate) mentions: AttributeSet,
     /// The actions that appear as literals in the conditions.
     pub(crate) actions: Rights,
     /// The depth of the deepest condition expression, or 0 if there are no conditions.
     pub(crate) depth: usize,
 }
 
-impl Needs {
+impl EvaluationNeeds {
     pub(crate) fn union(self, other: Self) -> Self {
         Self {
             mentions: self.mentions | other.mentions,
@@ -55,8 +55,8 @@ impl Needs {
 }
 
 impl Statement {
-    pub(crate) fn new(Parsed { cedar, depth }: Parsed) -> Self {
-        let mut needs = Needs { depth, ..Needs::default() };
+    pub(crate) fn new(ParsedStatement { cedar, depth }: ParsedStatement) -> Self {
+        let mut needs = EvaluationNeeds { depth, ..EvaluationNeeds::default() };
         let mut literals = Vec::new();
         let mut has_effect_group = head::has_effect_group(cedar.action_constraint());
         let mut open = Vec::from_iter(cedar.non_scope_constraints());
@@ -65,15 +65,17 @@ impl Statement {
                 needs.mentions = needs.mentions | mentions;
             } else if let ExprKind::Lit(Literal::EntityUID(uid)) = expression.expr_kind() {
                 match parts(uid) {
-                    (Some(Type::Principal(kind)), id) => {
-                        literals.push(Principals::One(kind, id.into()));
+                    (Some(EntityKind::Principal(kind)), id) => {
+                        literals.push(PrincipalMatcher::One(kind, id.into()));
                     }
-                    (Some(Type::Group), id) => literals.push(Principals::Group(None, id.into())),
-                    (Some(Type::Action), id) => {
+                    (Some(EntityKind::Group), id) => {
+                        literals.push(PrincipalMatcher::Group(None, id.into()))
+                    }
+                    (Some(EntityKind::Action), id) => {
                         has_effect_group |= is_effect_group(id);
                         needs.actions = needs.actions.union(id.parse().into_iter().collect());
                     }
-                    (Some(Type::Resource(_)) | None, _) => {}
+                    (Some(EntityKind::Resource(_)) | None, _) => {}
                 }
             } else {
                 open.extend(operands(expression));
@@ -84,9 +86,9 @@ impl Statement {
                 ast::Effect::Permit => Effect::Permit,
                 ast::Effect::Forbid => Effect::Forbid,
             },
-            principals: Principals::new(cedar.principal_constraint().as_inner()),
+            principals: PrincipalMatcher::new(cedar.principal_constraint().as_inner()),
             rights: head::rights(cedar.action_constraint()),
-            resources: Resources::new(cedar.resource_constraint().as_inner()),
+            resources: ResourceMatcher::new(cedar.resource_constraint().as_inner()),
             literals,
             has_effect_group,
             needs,
@@ -98,12 +100,12 @@ impl Statement {
         self.effect
     }
 
-    pub fn principals(&self) -> &Principals {
+    pub fn principals(&self) -> &PrincipalMatcher {
         &self.principals
     }
 
     /// Whether the statement's action constraint matches `right`.
-    pub fn has(&self, right: Right) -> bool {
+    pub fn matches_action(&self, right: Right) -> bool {
         self.rights.has(right)
     }
 
@@ -112,51 +114,54 @@ impl Statement {
     }
 
     /// Whether the statement's principal constraint matches the caller.
-    pub fn is_about(&self, caller: &Caller) -> bool {
-        self.principals.include(caller)
+    pub fn matches_principal(&self, caller: &Caller) -> bool {
+        self.principals.matches(caller)
     }
 
     /// Whether the statement's resource constraint matches `resource`.
-    pub fn is_on(&self, resource: &Resource<'_>) -> bool {
-        self.resources.include(resource)
+    pub fn matches_resource(&self, resource: &Resource<'_>) -> bool {
+        self.resources.matches(resource)
     }
 
     pub fn is_conditional(&self) -> bool {
         self.needs.depth > 0
     }
 
-    pub fn mentions(&self) -> Mentions {
+    pub fn mentions(&self) -> AttributeSet {
         self.needs.mentions.public()
     }
 
     /// Whether the statement's conditions name the caller or one of the caller's groups.
-    pub fn names(&self, caller: &Caller) -> bool {
-        self.literals.iter().any(|literal| literal.include(caller))
+    pub fn names_caller(&self, caller: &Caller) -> bool {
+        self.literals.iter().any(|literal| literal.matches(caller))
     }
 
     /// Whether this is a `forbid` that can apply to some callers but not to others.
-    pub fn singles_out(&self) -> bool {
+    pub fn is_targeted_forbid(&self) -> bool {
         self.effect == Effect::Forbid
-            && (self.principals != Principals::Any || self.mentions().contains(Mentions::PRINCIPAL))
+            && (self.principals != PrincipalMatcher::Any
+                || self.mentions().contains(AttributeSet::PRINCIPAL))
     }
 
     /// Returns the principals and groups that the statement names, in its principal constraint or
     /// its conditions.
-    pub(crate) fn named(&self) -> impl Iterator<Item = &Principals> {
+    pub(crate) fn named(&self) -> impl Iterator<Item = &PrincipalMatcher> {
         self.literals.iter().chain([&self.principals])
     }
 
     /// Whether the statement can match any request for a resource at this level (cluster, namespace
     /// or key).
-    pub(crate) fn reaches(&self, level: Level) -> bool {
-        self.resources.reach(level) && self.rights().any(|right| right.levels().contains(&level))
+    pub(crate) fn reaches(&self, level: ScopeLevel) -> bool {
+        self.resources.can_match(level)
+            && self.rights().any(|right| right.levels().contains(&level))
     }
 
     /// Whether the statement could match requests for `right` if its action constraint included
     /// that action.
     pub(crate) fn could_cover(&self, right: Right, scope: &Scope) -> bool {
-        let levels = if right.is_of_cluster() { &[Level::Cluster] } else { right.levels() };
-        levels.iter().any(|level| *level >= scope.level() && self.resources.reach(*level))
+        let levels =
+            if right.is_cluster_scoped() { &[ScopeLevel::Cluster] } else { right.levels() };
+        levels.iter().any(|level| *level >= scope.level() && self.resources.can_match(*level))
     }
 
     /// Evaluates the statement's conditions. Returns `None` on an evaluation error.
@@ -169,18 +174,18 @@ impl Statement {
 
 /// Returns the request inputs that an expression reads, if it is `principal`, `context` or a
 /// context attribute.
-fn mention(expression: &Expr) -> Option<Mentions> {
+fn mention(expression: &Expr) -> Option<AttributeSet> {
     let is = |expression: &Expr, variable| matches!(expression.expr_kind(), ExprKind::Var(own) if *own == variable);
     if let ExprKind::GetAttr { expr, attr } | ExprKind::HasAttr { expr, attr } =
         expression.expr_kind()
     {
-        is(expr, Var::Context).then(|| Mentions::of_attribute(attr))
+        is(expr, Var::Context).then(|| AttributeSet::from_name(attr))
     } else if let ExprKind::ExtHasAttr { expr, attrs } = expression.expr_kind() {
-        is(expr, Var::Context).then(|| Mentions::of_attribute(attrs.first()))
+        is(expr, Var::Context).then(|| AttributeSet::from_name(attrs.first()))
     } else if is(expression, Var::Context) {
-        Some(Mentions::WHOLE_CONTEXT)
+        Some(AttributeSet::WHOLE_CONTEXT)
     } else {
-        is(expression, Var::Principal).then_some(Mentions::PRINCIPAL)
+        is(expression, Var::Principal).then_some(AttributeSet::PRINCIPAL)
     }
 }
 

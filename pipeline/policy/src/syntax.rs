@@ -13,7 +13,7 @@ use model_types::limits::POLICY_TEXT_MAX;
 const NESTING_MAX: usize = 32;
 /// The maximum nesting of `is` operators. Cedar expands `a is T in b` to a tree with two copies of
 /// `a`, so each level doubles the work.
-const DOUBLINGS_MAX: u8 = 3;
+const IS_NESTING_MAX: u8 = 3;
 /// The maximum depth of a statement's condition tree. Each operator in a chain of `&&` or `||` adds
 /// a level.
 const DEPTH_MAX: usize = 128;
@@ -29,13 +29,13 @@ const STACK_BYTES_PER_LEVEL: usize = 64 << 10;
 /// An error or warning about a policy, with its position in the text.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd, thiserror::Error)]
 #[error("at byte {offset}: {message}")]
-pub struct Fault {
+pub struct PolicyDiagnostic {
     /// The byte offset in the policy text.
     pub offset: u32,
     pub message: String,
 }
 
-impl Fault {
+impl PolicyDiagnostic {
     /// Creates a diagnostic, truncating a long message.
     pub fn new(offset: usize, message: impl Into<String>) -> Self {
         let mut message = message.into();
@@ -48,7 +48,7 @@ impl Fault {
 
     /// Converts a Cedar error, including its label and help text. `offset` is used if the error has
     /// no location.
-    pub(crate) fn of_cedar(error: &dyn Diagnostic, offset: usize) -> Self {
+    pub(crate) fn from_cedar(error: &dyn Diagnostic, offset: usize) -> Self {
         let label = error.labels().and_then(|mut labels| labels.next());
         let text = error.to_string();
         // Strip the policy id that Cedar generated, which means nothing to the user.
@@ -61,38 +61,41 @@ impl Fault {
 }
 
 /// A parsed Cedar statement whose depth is within the limit.
-pub(crate) struct Parsed {
+pub(crate) struct ParsedStatement {
     pub(crate) cedar: ast::Policy,
     pub(crate) depth: usize,
 }
 
 /// Parses a policy into its statements, in source order. Fails if there are none.
-pub(crate) fn parse(text: &str) -> Result<Vec<Parsed>, Vec<Fault>> {
+pub(crate) fn parse(text: &str) -> Result<Vec<ParsedStatement>, Vec<PolicyDiagnostic>> {
     if text.len() > POLICY_TEXT_MAX {
         let message =
             format!("a policy must have at most {POLICY_TEXT_MAX} bytes, got {}", text.len());
-        return Err(vec![Fault::new(POLICY_TEXT_MAX, message)]);
+        return Err(vec![PolicyDiagnostic::new(POLICY_TEXT_MAX, message)]);
     }
-    bound_nesting(text.as_bytes()).map_err(|fault| vec![fault])?;
+    check_nesting(text.as_bytes()).map_err(|fault| vec![fault])?;
     on_own_stack(|| {
         let set = parse_policyset(text).map_err(|errors| {
-            errors.iter().map(|error| Fault::of_cedar(error, 0)).collect::<Vec<_>>()
+            errors.iter().map(|error| PolicyDiagnostic::from_cedar(error, 0)).collect::<Vec<_>>()
         })?;
         if let Some(offset) = set.templates().map(|template| start(template.loc())).min() {
             let message = "a policy must not be a template: replace ?principal and ?resource";
-            return Err(vec![Fault::new(offset, message)]);
+            return Err(vec![PolicyDiagnostic::new(offset, message)]);
         }
         let mut statements: Vec<_> = set.into_policies().collect();
         if statements.is_empty() {
-            return Err(vec![Fault::new(0, "a policy needs at least one `permit` or `forbid`")]);
+            return Err(vec![PolicyDiagnostic::new(
+                0,
+                "a policy needs at least one `permit` or `forbid`",
+            )]);
         }
         statements.sort_by_key(|statement| start(statement.loc()));
-        statements.into_iter().map(bound_depth).collect()
+        statements.into_iter().map(check_depth).collect()
     })
 }
 
-pub(crate) fn start(place: Option<&Loc>) -> usize {
-    place.map_or(0, Loc::start)
+pub(crate) fn start(location: Option<&Loc>) -> usize {
+    location.map_or(0, Loc::start)
 }
 
 /// Runs `work` on a separate large stack, for Cedar's recursive parser and validator.
@@ -109,16 +112,16 @@ pub(crate) fn with_stack_for<T>(depth: usize, work: impl FnOnce() -> T) -> T {
 
 /// Checks the nesting limits before parsing. Skips strings and comments in the same way as Cedar's
 /// lexer.
-fn bound_nesting(text: &[u8]) -> Result<(), Fault> {
+fn check_nesting(text: &[u8]) -> Result<(), PolicyDiagnostic> {
     /// The deepest nesting of `is` operators within one pair of brackets: in its already closed
     /// sub-brackets (`inner`), and overall (`all`).
     #[derive(Clone, Copy, Default)]
-    struct Doublings {
+    struct IsNesting {
         inner: u8,
         all: u8,
     }
     let is_word = |byte: &u8| byte.is_ascii_alphabetic() || *byte == b'_';
-    let (mut outer, mut here) = (Vec::new(), Doublings::default());
+    let (mut outer, mut current) = (Vec::new(), IsNesting::default());
     let mut at = 0;
     while let Some(rest @ [first, ..]) = text.get(at..) {
         let mut length = 1;
@@ -135,25 +138,28 @@ fn bound_nesting(text: &[u8]) -> Result<(), Fault> {
                 length = rest.iter().take_while(|byte| !matches!(byte, b'\n' | b'\r')).count();
             }
             b'(' | b'[' | b'{' if outer.len() == NESTING_MAX => {
-                return Err(Fault::new(
+                return Err(PolicyDiagnostic::new(
                     at,
                     format!("brackets nest too deeply: the limit is {NESTING_MAX} levels"),
                 ));
             }
-            b'(' | b'[' | b'{' => outer.push(std::mem::take(&mut here)),
+            b'(' | b'[' | b'{' => outer.push(std::mem::take(&mut current)),
             b')' | b']' | b'}' => {
-                let Doublings { inner, all } = outer.pop().unwrap_or_default();
-                here = Doublings { inner: inner.max(here.all), all: all.max(here.all) };
+                let IsNesting { inner, all } = outer.pop().unwrap_or_default();
+                current = IsNesting { inner: inner.max(current.all), all: all.max(current.all) };
             }
             // An operand of `is` cannot extend across these separators, so reset the nesting count.
-            b'&' | b'|' | b',' | b';' => here.inner = 0,
+            b'&' | b'|' | b',' | b';' => current.inner = 0,
             _ if is_word(first) => {
                 length = rest.iter().take_while(|b| is_word(b) || b.is_ascii_digit()).count();
                 if &rest[..length] == b"is" {
-                    here.all = here.all.max(here.inner + 1);
+                    current.all = current.all.max(current.inner + 1);
                 }
-                if here.all > DOUBLINGS_MAX {
-                    return Err(Fault::new(at, format!("`is` nests at most {DOUBLINGS_MAX} deep")));
+                if current.all > IS_NESTING_MAX {
+                    return Err(PolicyDiagnostic::new(
+                        at,
+                        format!("`is` nests at most {IS_NESTING_MAX} deep"),
+                    ));
                 }
             }
             _ => {}
@@ -163,7 +169,7 @@ fn bound_nesting(text: &[u8]) -> Result<(), Fault> {
     Ok(())
 }
 
-fn bound_depth(cedar: ast::Policy) -> Result<Parsed, Vec<Fault>> {
+fn check_depth(cedar: ast::Policy) -> Result<ParsedStatement, Vec<PolicyDiagnostic>> {
     let mut open: Vec<_> = cedar.non_scope_constraints().map(|all| (all, 1)).into_iter().collect();
     let mut depth = 0;
     while let Some((expression, level)) = open.pop() {
@@ -175,9 +181,9 @@ fn bound_depth(cedar: ast::Policy) -> Result<Parsed, Vec<Fault>> {
             "conditions must be at most {DEPTH_MAX} operators deep, got {depth}; use a set with \
              `contains`, or several statements"
         );
-        return Err(vec![Fault::new(start(cedar.loc()), message)]);
+        return Err(vec![PolicyDiagnostic::new(start(cedar.loc()), message)]);
     }
-    Ok(Parsed { cedar, depth })
+    Ok(ParsedStatement { cedar, depth })
 }
 
 pub(crate) fn operands(expression: &Expr) -> Vec<&Expr> {

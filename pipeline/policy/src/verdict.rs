@@ -3,18 +3,18 @@
 use std::fmt;
 use std::sync::Arc;
 
-use model_types::{Level, Roles, TokenRole};
+use model_types::{Roles, ScopeLevel, TokenRole};
 
-use crate::attributes::Mentions;
-use crate::query::Question;
+use crate::attributes::AttributeSet;
+use crate::query::AccessQuery;
 use crate::resource::LEVELS;
-use crate::rules::{Match, Matches, Way};
+use crate::rules::{MatchKind, Matches, PolicyMatch};
 
 /// The policies that match a request. This is independent of roles, so cached values stay valid
 /// when role bindings change.
 #[derive(Debug, Default)]
-pub(crate) struct Outcome {
-    pub(crate) found: Vec<Found>,
+pub(crate) struct MatchSet {
+    pub(crate) entries: Vec<MatchEntry>,
     /// The number of statements that failed to evaluate, plus unparsable policies.
     pub(crate) erred: u32,
     /// For each scope level (cluster, namespace, key), whether any policy permits the request.
@@ -23,27 +23,27 @@ pub(crate) struct Outcome {
 }
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(crate) struct Found {
-    pub(crate) level: Level,
+pub(crate) struct MatchEntry {
+    pub(crate) level: ScopeLevel,
     /// The policy's index in its scope's rules.
     pub(crate) policy: usize,
-    pub(crate) way: Way,
+    pub(crate) kind: MatchKind,
 }
 
-impl Outcome {
-    pub(crate) fn new(mut found: Vec<Found>, erred: u32) -> Self {
+impl MatchSet {
+    pub(crate) fn new(mut found: Vec<MatchEntry>, erred: u32) -> Self {
         // Keep at most one permit and one forbid per policy. An evaluation failure sorts before a
         // plain forbid, so it is the one kept.
         found.sort_unstable();
-        found.dedup_by_key(|one| (one.level, one.policy, one.way == Way::Permits));
+        found.dedup_by_key(|one| (one.level, one.policy, one.kind == MatchKind::Permits));
         let (mut permits, mut forbids) = ([false; 3], [false; 3]);
         for one in &found {
-            match one.way {
-                Way::Permits => permits[one.level as usize] = true,
-                Way::Errs | Way::Forbids => forbids[one.level as usize] = true,
+            match one.kind {
+                MatchKind::Permits => permits[one.level as usize] = true,
+                MatchKind::Fails | MatchKind::Forbids => forbids[one.level as usize] = true,
             }
         }
-        Self { found, erred, permits, forbids }
+        Self { entries: found, erred, permits, forbids }
     }
 }
 
@@ -55,7 +55,7 @@ pub struct Verdict {
     /// The caller's roles for this resource, including those from groups.
     pub roles: Roles,
     /// The request attributes read by all statements whose principal, action and resource match.
-    pub mentions: Mentions,
+    pub mentions: AttributeSet,
     /// The number of statements that Cedar evaluated for this decision. 0 if everything was cached.
     pub evaluated: u32,
     /// The number of failed statements and unparsable policies, whether or not they affected the
@@ -64,7 +64,7 @@ pub struct Verdict {
     /// Whether a cross-check with Cedar's full authorizer contradicted the cached result. The
     /// request is then denied.
     pub is_mismatch: bool,
-    outcome: Option<Arc<Outcome>>,
+    outcome: Option<Arc<MatchSet>>,
     matches: [Option<Matches>; 3],
     /// For each scope level (cluster, namespace, key), whether a `permit` takes effect.
     permits: [bool; 3],
@@ -72,38 +72,38 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    pub(crate) fn by_roles(question: &Question<'_>) -> Self {
-        Self::new(question, None, Mentions::default(), 0)
+    pub(crate) fn by_roles(query: &AccessQuery<'_>) -> Self {
+        Self::new(query, None, AttributeSet::default(), 0)
     }
 
     pub(crate) fn new(
-        question: &Question<'_>,
-        outcome: Option<Arc<Outcome>>,
-        mentions: Mentions,
+        query: &AccessQuery<'_>,
+        outcome: Option<Arc<MatchSet>>,
+        mentions: AttributeSet,
         evaluated: u32,
     ) -> Self {
-        let is_about_access = question.right.is_about_access();
-        let is_policy_only = question.is_policy_only();
+        let is_about_access = query.right.is_access_control();
+        let is_policy_only = query.is_policy_only();
         let (mut permits, mut forbids) = ([false; 3], [false; 3]);
         let mut matches = [None, None, None];
         // At the start of each iteration, `roles` holds the caller's roles from the wider scopes.
         let mut roles = Roles::default();
-        for level in LEVELS.into_iter().filter(|level| *level <= question.resource.level()) {
-            let (at, rules) = (level as usize, question.rules_at(level));
+        for level in LEVELS.into_iter().filter(|level| *level <= query.resource.level()) {
+            let (at, rules) = (level as usize, query.rules_at(level));
             if let Some(outcome) = &outcome {
                 let is_exempt =
-                    is_about_access && (question.is_recovery || roles.contains(TokenRole::Admin));
-                permits[at] = outcome.permits[at] && (level == Level::Key || !is_policy_only);
+                    is_about_access && (query.is_recovery || roles.contains(TokenRole::Admin));
+                permits[at] = outcome.permits[at] && (level == ScopeLevel::Key || !is_policy_only);
                 forbids[at] = outcome.forbids[at] && !is_exempt;
                 let deciding = rules.filter(|_| permits[at] || forbids[at]);
                 matches[at] = deciding.map(|rules| Arc::clone(&rules.matches));
             }
-            if let Some(own) = question.held.get(at) {
-                let of_groups = rules.map(|rules| rules.roles_of(question.caller));
+            if let Some(own) = query.direct_roles.get(at) {
+                let of_groups = rules.map(|rules| rules.roles_of(query.caller));
                 roles = roles | *own | of_groups.unwrap_or_default();
             }
         }
-        let is_by_role = !is_policy_only && roles.iter().any(|role| role.has(question.right));
+        let is_by_role = !is_policy_only && roles.iter().any(|role| role.has(query.right));
         Self {
             is_allowed: (is_by_role || permits.contains(&true)) && !forbids.contains(&true),
             roles,
@@ -119,28 +119,31 @@ impl Verdict {
     }
 
     /// Returns the policies that forbid the request, each once, widest scope first.
-    pub fn forbids(&self) -> impl Iterator<Item = &Match> {
-        self.matching(|one| one.way != Way::Permits && self.forbids[one.level as usize])
+    pub fn forbids(&self) -> impl Iterator<Item = &PolicyMatch> {
+        self.matching(|one| one.kind != MatchKind::Permits && self.forbids[one.level as usize])
     }
 
     /// Returns the policies that permit the request, each once, widest scope first, even if a
     /// `forbid` overrides them.
-    pub fn permits(&self) -> impl Iterator<Item = &Match> {
-        self.matching(|one| one.way == Way::Permits && self.permits[one.level as usize])
+    pub fn permits(&self) -> impl Iterator<Item = &PolicyMatch> {
+        self.matching(|one| one.kind == MatchKind::Permits && self.permits[one.level as usize])
     }
 
-    fn matching(&self, is_wanted: impl Fn(&&Found) -> bool) -> impl Iterator<Item = &Match> {
-        let found = self.outcome.iter().flat_map(|outcome| &outcome.found).filter(is_wanted);
+    fn matching(
+        &self,
+        is_wanted: impl Fn(&&MatchEntry) -> bool,
+    ) -> impl Iterator<Item = &PolicyMatch> {
+        let found = self.outcome.iter().flat_map(|outcome| &outcome.entries).filter(is_wanted);
         found.filter_map(|one| {
-            Some(&self.matches[one.level as usize].as_ref()?[one.policy][one.way as usize])
+            Some(&self.matches[one.level as usize].as_ref()?[one.policy][one.kind as usize])
         })
     }
 }
 
 impl fmt::Debug for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let permits: Vec<_> = self.permits().map(|one| one.policy.recorded()).collect();
-        let forbids: Vec<_> = self.forbids().map(|one| one.policy.recorded()).collect();
+        let permits: Vec<_> = self.permits().map(|one| one.policy.audit_name()).collect();
+        let forbids: Vec<_> = self.forbids().map(|one| one.policy.audit_name()).collect();
         f.debug_struct("Verdict")
             .field("is_allowed", &self.is_allowed)
             .field("roles", &self.roles)

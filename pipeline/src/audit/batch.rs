@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use foldhash::fast::RandomState;
-use model::{Anchor, Basis, Use, Uses};
+use model::{AuditedOperation, ReadSet, ReadSetEntry, Uses};
 use model_types::OperationId;
 use tokio::time::Instant;
 
-const USES_MAX: usize = 512;
+const RECORDS_MAX: usize = 512;
 const BYTES_MAX: usize = 128 << 10;
-const LOST_MAX: usize = 256;
+const UNDELIVERED_MAX: usize = 256;
 const IN_FLIGHT_MAX: usize = 4;
 /// The minimum time between proposing two batches that are in flight together.
 const SPACING: Duration = Duration::from_micros(500);
@@ -28,41 +28,41 @@ const GATHERED_MAX: usize = 256;
 const LEFT_OUT_MAX: usize = 16;
 /// How long a batch waits per expected record. If records arrive more slowly than this, the CPUs
 /// have time to commit small batches.
-const GATHERING_EACH: Duration = Duration::from_micros(200);
-const GATHERING_MAX: Duration = Duration::from_millis(20);
-const AWAITED_MAX: usize = (GATHERING_MAX.as_micros() / GATHERING_EACH.as_micros()) as usize;
+const WAIT_PER_RECORD: Duration = Duration::from_micros(200);
+const WAIT_MAX: Duration = Duration::from_millis(20);
+const AWAITED_MAX: usize = (WAIT_MAX.as_micros() / WAIT_PER_RECORD.as_micros()) as usize;
 /// After this many consecutive waits that collected too few records, the next batch is proposed
 /// without waiting. A single such wait may only be a stall of this machine.
-const VAIN_MAX: usize = 2;
+const WASTED_WAITS_MAX: usize = 2;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Record {
-    pub(crate) basis: Basis,
-    pub(crate) one: Use,
+pub(crate) struct AuditRecord {
+    pub(crate) read_set: ReadSet,
+    pub(crate) entry: AuditedOperation,
 }
 
 /// How many audit records the next batch waits for, and until when.
 #[derive(Clone, Copy, Debug)]
-struct Gathering {
+struct BatchWait {
     count: usize,
     until: Instant,
     /// If fewer records than this are queued at the deadline, the wait counts as wasted.
-    least: usize,
+    min_records: usize,
 }
 
 /// The audit records of one Raft term that are not applied yet. `W` notifies the waiting request.
 #[derive(Debug)]
-pub(crate) struct Queue<W> {
+pub(crate) struct BatchQueue<W> {
     pub(crate) term: u64,
-    pub(crate) pending: VecDeque<(Arc<Basis>, Use, W)>,
+    pub(crate) pending: VecDeque<(Arc<ReadSet>, AuditedOperation, W)>,
     /// Deduplicates the read sets of the newest records. Most are equal, and comparing them on
     /// arrival is fast because they are still in the CPU cache.
-    bases: BTreeSet<Arc<Basis>>,
+    read_sets: BTreeSet<Arc<ReadSet>>,
     /// The attempt number of each operation whose audit record is queued or being committed.
-    pub(crate) in_hand: HashMap<OperationId, u16, RandomState>,
+    pub(crate) active_attempts: HashMap<OperationId, u16, RandomState>,
     /// Audit leaves that record a success, but whose request was cancelled before it got the
     /// result.
-    pub(crate) lost: Vec<u64>,
+    pub(crate) undelivered: Vec<u64>,
     /// For each batch being committed, the value that `applied` had when the batch was formed.
     pub(crate) in_flight: VecDeque<u64>,
     /// The number of CPU-heavy operations that are waiting to run and will soon add audit records.
@@ -70,89 +70,92 @@ pub(crate) struct Queue<W> {
     /// The index of the first audit leaf of the most recently applied batch.
     applied: u64,
     sealed_at: Instant,
-    round: Duration,
-    gathering: Option<Gathering>,
+    commit_latency: Duration,
+    gathering: Option<BatchWait>,
     /// The number of consecutive batches that waited for more records and got too few.
-    in_vain: usize,
+    wasted_waits: usize,
     is_busy: bool,
 }
 
-impl<W> Queue<W> {
+impl<W> BatchQueue<W> {
     pub(crate) fn new(term: u64, now: Instant) -> Self {
         Self {
             term,
             pending: VecDeque::new(),
-            bases: BTreeSet::new(),
-            in_hand: HashMap::default(),
-            lost: Vec::new(),
+            read_sets: BTreeSet::new(),
+            active_attempts: HashMap::default(),
+            undelivered: Vec::new(),
             in_flight: VecDeque::new(),
             backlog: 0,
             applied: 0,
             sealed_at: now,
-            round: Duration::ZERO,
+            commit_latency: Duration::ZERO,
             gathering: None,
-            in_vain: 0,
+            wasted_waits: 0,
             is_busy: false,
         }
     }
 
-    pub(crate) fn push(&mut self, Record { basis, one }: Record, waiter: W) {
-        let basis = self.bases.get(&basis).cloned().unwrap_or_else(|| {
+    pub(crate) fn push(&mut self, AuditRecord { read_set, entry }: AuditRecord, waiter: W) {
+        let read_set = self.read_sets.get(&read_set).cloned().unwrap_or_else(|| {
             // Bound the set here too: if requests are cancelled, no batch is formed that would
             // clear it.
-            if self.bases.len() >= USES_MAX {
-                self.bases.clear();
+            if self.read_sets.len() >= RECORDS_MAX {
+                self.read_sets.clear();
             }
-            let basis = Arc::new(basis);
-            self.bases.insert(Arc::clone(&basis));
-            basis
+            let read_set = Arc::new(read_set);
+            self.read_sets.insert(Arc::clone(&read_set));
+            read_set
         });
-        self.pending.push_back((basis, one, waiter));
+        self.pending.push_back((read_set, entry, waiter));
     }
 
     pub(crate) fn seal(&mut self, now: Instant) -> Option<(Uses, Vec<W>)> {
         let spacing = if self.is_busy { BUSY_SPACING } else { SPACING };
         let since = now.duration_since(self.sealed_at);
-        if self.backlog > 0 && since < GATHERING_MAX && self.pending.len() < GATHERED_MAX {
+        if self.backlog > 0 && since < WAIT_MAX && self.pending.len() < GATHERED_MAX {
             return None;
         }
-        let is_spaced = since >= spacing.max(self.round / 4);
-        let has_place = match self.in_flight.len() {
+        let is_spaced = since >= spacing.max(self.commit_latency / 4);
+        let can_propose = match self.in_flight.len() {
             0 => self
                 .gathering
                 .is_none_or(|wait| self.pending.len() >= wait.count || now >= wait.until),
             IN_FLIGHT_MAX.. => false,
-            _ => is_spaced || self.pending.len() >= USES_MAX,
+            _ => is_spaced || self.pending.len() >= RECORDS_MAX,
         };
-        if !has_place || (self.pending.is_empty() && self.lost.is_empty()) {
+        if !can_propose || (self.pending.is_empty() && self.undelivered.is_empty()) {
             return None;
         }
         self.sealed_at = now;
-        let was_slow = self.gathering.take().is_some_and(|wait| self.pending.len() < wait.least);
-        self.in_vain = if was_slow { self.in_vain + 1 } else { 0 };
+        let was_slow =
+            self.gathering.take().is_some_and(|wait| self.pending.len() < wait.min_records);
+        self.wasted_waits = if was_slow { self.wasted_waits + 1 } else { 0 };
         self.in_flight.push_back(self.applied);
-        let lost = self.lost.drain(..self.lost.len().min(LOST_MAX)).collect();
+        let lost = self.undelivered.drain(..self.undelivered.len().min(UNDELIVERED_MAX)).collect();
         let mut batch = Uses { answered: self.in_flight[0], lost, ..Uses::default() };
-        let count = self.pending.len().min(USES_MAX);
+        let count = self.pending.len().min(RECORDS_MAX);
         batch.uses.reserve_exact(count);
-        let (mut places, mut waiting, mut bytes) = (BTreeMap::new(), Vec::with_capacity(count), 0);
+        let (mut positions, mut waiting, mut bytes) =
+            (BTreeMap::new(), Vec::with_capacity(count), 0);
         let mut bases = Vec::new();
-        while waiting.len() < USES_MAX
+        while waiting.len() < RECORDS_MAX
             && bytes < BYTES_MAX
-            && let Some((basis, one, waiter)) = self.pending.pop_front()
+            && let Some((read_set, entry, waiter)) = self.pending.pop_front()
         {
-            let basis = *places.entry(Arc::as_ptr(&basis)).or_insert_with(|| {
-                bytes += 192 + basis.policies.iter().map(String::len).sum::<usize>();
-                bytes += basis.anchors.iter().map(bytes_of).sum::<usize>();
-                bases.push(basis);
+            let read_set = *positions.entry(Arc::as_ptr(&read_set)).or_insert_with(|| {
+                bytes += 192 + read_set.policies.iter().map(String::len).sum::<usize>();
+                bytes += read_set.anchors.iter().map(encoded_size).sum::<usize>();
+                bases.push(read_set);
                 bases.len() - 1
             });
-            let details: usize = one.attribution.details.iter().map(|(_, value)| value.len()).sum();
-            bytes += 80 + one.attribution.request_id.len() + details + 32 * one.versions.len();
-            batch.uses.push(Use { basis, ..one });
+            let details: usize =
+                entry.attribution.details.iter().map(|(_, value)| value.len()).sum();
+            bytes += 80 + entry.attribution.request_id.len() + details + 32 * entry.versions.len();
+            batch.uses.push(AuditedOperation { basis: read_set, ..entry });
             waiting.push(waiter);
         }
-        self.bases.clear();
+        self.read_sets.clear();
         batch.bases = bases.into_iter().map(Arc::unwrap_or_clone).collect();
         Some((batch, waiting))
     }
@@ -162,53 +165,53 @@ impl<W> Queue<W> {
     pub(crate) fn complete(&mut self, first: Option<u64>, round: Duration) {
         self.in_flight.pop_front();
         self.applied = self.applied.max(first.unwrap_or(0));
-        self.round = round;
+        self.commit_latency = round;
     }
 
     /// After a batch completes, decides whether the next batch should wait for new requests from
     /// the `callers` that were just waiting. Returns the deadline of that wait.
-    pub(crate) fn gather(&mut self, callers: usize, now: Instant) -> Option<Instant> {
+    pub(crate) fn plan_wait(&mut self, callers: usize, now: Instant) -> Option<Instant> {
         self.is_busy = callers >= BUSY_CALLERS;
         // Open-loop requests pile up during a wait and make the leader look busy. Without the limit
         // on wasted waits, each wait would cause another.
-        let is_worth_it = self.in_vain < VAIN_MAX && self.is_busy;
+        let is_worth_it = self.wasted_waits < WASTED_WAITS_MAX && self.is_busy;
         let count = (callers - (callers / 7).min(LEFT_OUT_MAX)).min(GATHERED_MAX);
         let awaited = count.saturating_sub(self.pending.len()).min(AWAITED_MAX);
         self.gathering =
-            (is_worth_it && self.in_flight.is_empty() && awaited > 0).then(|| Gathering {
+            (is_worth_it && self.in_flight.is_empty() && awaited > 0).then(|| BatchWait {
                 count,
-                until: now + GATHERING_EACH * u32::try_from(awaited).expect("it is bounded"),
-                least: self.pending.len() + awaited,
+                until: now + WAIT_PER_RECORD * u32::try_from(awaited).expect("it is bounded"),
+                min_records: self.pending.len() + awaited,
             });
         self.gathering.map(|wait| wait.until)
     }
 }
 
 /// The approximate size of a read-set entry in the Raft log.
-fn bytes_of(anchor: &Anchor) -> usize {
-    32 + match anchor {
-        Anchor::Key { name, .. } | Anchor::KeyRules { name, .. } => name.len(),
-        Anchor::Absent(record) | Anchor::Revised { record, .. } => record.len(),
-        Anchor::Token(_) | Anchor::Version { .. } => 0,
+fn encoded_size(entry: &ReadSetEntry) -> usize {
+    32 + match entry {
+        ReadSetEntry::Key { name, .. } | ReadSetEntry::KeyRules { name, .. } => name.len(),
+        ReadSetEntry::Absent(record) | ReadSetEntry::Revised { record, .. } => record.len(),
+        ReadSetEntry::Token(_) | ReadSetEntry::Version { .. } => 0,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use model::{Attribution, Intent, Principal};
+    use model::{Attribution, IntendedOutcome, Principal};
     use model_types::{Action, Namespace, NodeId};
 
     use super::*;
 
-    fn record(anchors: Vec<Anchor>) -> Record {
+    fn record(entries: Vec<ReadSetEntry>) -> AuditRecord {
         let (key, roles, valid_until, request_id, source, details) = Default::default();
-        let basis = Basis {
+        let read_set = ReadSet {
             key,
             by: Principal::Cluster,
             roles,
             namespace: Some(Namespace::default()),
             policies: Vec::new(),
-            anchors,
+            anchors: entries,
             valid_until,
         };
         let attribution = Attribution {
@@ -221,21 +224,29 @@ mod tests {
             basis: None,
         };
         let (decided_at, versions, aad, again) = Default::default();
-        let (operation, intent) = (OperationId([0; 16]), Intent::Release);
-        let one =
-            Use { operation, attribution, basis: 0, decided_at, intent, versions, aad, again };
-        Record { basis, one }
+        let (operation, intent) = (OperationId([0; 16]), IntendedOutcome::Release);
+        let entry = AuditedOperation {
+            operation,
+            attribution,
+            basis: 0,
+            decided_at,
+            intent,
+            versions,
+            aad,
+            again,
+        };
+        AuditRecord { read_set, entry }
     }
 
-    fn arrive(queue: &mut Queue<()>, records: usize) {
+    fn arrive(queue: &mut BatchQueue<()>, records: usize) {
         (0..records).for_each(|_| queue.push(record(Vec::new()), ()));
     }
 
     #[test]
-    fn the_first_goes_at_once_and_the_rest_in_spaced_bounded_batches() {
+    fn first_record_is_proposed_immediately_and_later_ones_in_bounded_batches() {
         let began = Instant::now();
-        let mut queue = Queue::new(1, began);
-        let seal = |queue: &mut Queue<()>, steps: u32| {
+        let mut queue = BatchQueue::new(1, began);
+        let seal = |queue: &mut BatchQueue<()>, steps: u32| {
             queue
                 .seal(began + SPACING * steps)
                 .map(|(batch, _)| (batch.uses.len(), batch.bases.len()))
@@ -243,32 +254,34 @@ mod tests {
         assert_eq!(seal(&mut queue, 0), None);
         arrive(&mut queue, 1);
         assert_eq!(seal(&mut queue, 0), Some((1, 1)));
-        arrive(&mut queue, USES_MAX);
-        (0..9).for_each(|n| queue.push(record(vec![Anchor::Absent(vec![n; BYTES_MAX / 2])]), ()));
+        arrive(&mut queue, RECORDS_MAX);
+        (0..9).for_each(|n| {
+            queue.push(record(vec![ReadSetEntry::Absent(vec![n; BYTES_MAX / 2])]), ())
+        });
         let sealed = [0, 0, 1, 3, 4].map(|steps| seal(&mut queue, steps));
-        assert_eq!(sealed, [Some((USES_MAX, 1)), None, Some((2, 2)), Some((2, 2)), None]);
+        assert_eq!(sealed, [Some((RECORDS_MAX, 1)), None, Some((2, 2)), Some((2, 2)), None]);
         queue.complete(Some(7), SPACING * 40);
         assert_eq!([12, 13].map(|steps| seal(&mut queue, steps)), [None, Some((2, 2))]);
     }
 
     #[test]
     fn a_batch_waits_for_a_backlog_until_it_is_old_or_large() {
-        let (began, soon) = (Instant::now(), GATHERING_MAX / 2);
+        let (began, soon) = (Instant::now(), WAIT_MAX / 2);
         for (backlog, records, after, is_sealed) in [
             (0, 1, soon, true),
             (1, GATHERED_MAX - 1, soon, false),
             (1, GATHERED_MAX, soon, true),
-            (1, 1, GATHERING_MAX, true),
+            (1, 1, WAIT_MAX, true),
         ] {
-            let mut queue = Queue { backlog, ..Queue::new(1, began) };
+            let mut queue = BatchQueue { backlog, ..BatchQueue::new(1, began) };
             arrive(&mut queue, records);
             assert_eq!(queue.seal(began + after).is_some(), is_sealed, "{backlog}, {records}");
         }
     }
 
     #[test]
-    fn only_a_busy_leader_gathers_and_not_after_it_was_twice_in_vain() {
-        let (mut queue, mut now) = (Queue::new(1, Instant::now()), Instant::now());
+    fn only_a_busy_leader_waits_and_not_after_two_wasted_waits() {
+        let (mut queue, mut now) = (BatchQueue::new(1, Instant::now()), Instant::now());
         for (callers, come, wait_us) in [
             (1, 1, 0),
             (15, 1, 0),
@@ -288,7 +301,7 @@ mod tests {
             (256, 1, 0),
         ] {
             queue.complete(Some(1), BUSY_SPACING);
-            let until = queue.gather(callers, now);
+            let until = queue.plan_wait(callers, now);
             arrive(&mut queue, come);
             if wait_us > 0 {
                 assert!(queue.seal(now).is_none());
@@ -300,18 +313,18 @@ mod tests {
     }
 
     #[test]
-    fn each_use_keeps_its_basis_and_few_bases_are_remembered() {
-        let mut queue = Queue::new(1, Instant::now());
-        let anchors = |n: usize| vec![Anchor::Absent(n.to_be_bytes().into())];
+    fn read_sets_are_deduplicated_in_bounded_memory() {
+        let mut queue = BatchQueue::new(1, Instant::now());
+        let entries = |n: usize| vec![ReadSetEntry::Absent(n.to_be_bytes().into())];
         for n in [1, 2, 1, 3, 2] {
-            queue.push(record(anchors(n)), n);
+            queue.push(record(entries(n)), n);
         }
         let (batch, waiters) = queue.seal(Instant::now()).unwrap();
         assert_eq!(batch.bases.len(), 3);
-        for (one, n) in batch.uses.iter().zip(waiters) {
-            assert_eq!(batch.bases[one.basis].anchors, anchors(n));
+        for (entry, n) in batch.uses.iter().zip(waiters) {
+            assert_eq!(batch.bases[entry.basis].anchors, entries(n));
         }
-        (0..3 * USES_MAX).for_each(|n| queue.push(record(anchors(n)), n));
-        assert!(queue.bases.len() <= USES_MAX);
+        (0..3 * RECORDS_MAX).for_each(|n| queue.push(record(entries(n)), n));
+        assert!(queue.read_sets.len() <= RECORDS_MAX);
     }
 }

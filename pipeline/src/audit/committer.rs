@@ -5,100 +5,108 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use merkle_log::Leaf;
-use model::{Command, Intent, MAX_JUMP, Principal, ReceiptOf, Uses, Verdict, Verdicts, view};
+use model::{
+    CLOCK_JUMP_MAX, Command, CommitVerdict, CommitVerdicts, IntendedOutcome, Principal, ReceiptOf,
+    Uses, view,
+};
 use model_types::{NodeId, OperationId, Time};
 use raft_store::Replica;
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::audit::batch::{Queue, Record};
-use crate::audit::recent_operations::{Fate, Recent};
+use crate::audit::batch::{AuditRecord, BatchQueue};
+use crate::audit::recent_operations::{AttemptHistory, RecentOperations};
 use crate::metrics::{COMMIT_SECONDS, IN_FLIGHT, PENDING, RECORDS};
-use crate::{Error, LogTime, Seams};
+use crate::{Environment, Error, LogTime};
 
 /// How long a request waits for its audit record. A partitioned leader never completes the commit,
 /// and must not keep its callers waiting.
-const COMMIT: Duration = Duration::from_secs(2);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Effectively no timeout. Until a batch's outcome is known, retries of its operations must wait.
-const FLIGHT: Duration = Duration::from_hours(24 * 365);
+const PROPOSAL_TIMEOUT: Duration = Duration::from_hours(24 * 365);
 /// Limits the results that wait for their audit records. Each takes one unit plus one per 32 KiB,
 /// which allows 256 MiB in total.
-const PLACES: usize = 8_192;
-const PLACE_BYTES: usize = 32 << 10;
+const CAPACITY_UNITS: usize = 8_192;
+const BYTES_PER_UNIT: usize = 32 << 10;
 /// How long a batch waits for the replicated clock to be advanced from the members' clocks.
-const CLOCKS: Duration = Duration::from_millis(500);
-const CLOCKS_AGAIN: Duration = Duration::from_secs(10);
+const CLOCK_SYNC_TIMEOUT: Duration = Duration::from_millis(500);
+const CLOCK_SYNC_INTERVAL: Duration = Duration::from_secs(10);
 
 pub(crate) const NOT_LEADER: Error = Error::NotLeader { leader: None };
 
-type Told = Result<(Verdict, u64), Error>;
+type CommitResult = Result<(CommitVerdict, u64), Error>;
 
 /// The request that waits for an audit record, or `None` if the record is written in the
 /// background.
-type Waiter = Option<Waiting>;
+type Waiter = Option<WaitingRequest>;
 
 #[derive(Debug)]
-struct Waiting {
+struct WaitingRequest {
     operation: OperationId,
-    releases: bool,
-    tell: oneshot::Sender<Told>,
+    returns_result: bool,
+    reply: oneshot::Sender<CommitResult>,
 }
 
-pub(crate) struct Release {
+pub(crate) struct AuditCommitter {
     replica: Replica,
-    seams: Seams,
+    environment: Environment,
     node: NodeId,
     pub(crate) log_time: LogTime,
-    pub(crate) recent: Arc<Recent>,
-    queue: Mutex<Queue<Waiter>>,
+    pub(crate) recent: Arc<RecentOperations>,
+    queue: Mutex<BatchQueue<Waiter>>,
     completed: Notify,
-    places: Semaphore,
-    clocks_asked: Mutex<Option<Instant>>,
+    capacity: Semaphore,
+    clock_sync_started: Mutex<Option<Instant>>,
 }
 
-impl Release {
-    pub(crate) fn new(replica: Replica, seams: Seams, node: NodeId) -> Arc<Self> {
-        let recent = Arc::<Recent>::default();
+impl AuditCommitter {
+    pub(crate) fn new(replica: Replica, environment: Environment, node: NodeId) -> Arc<Self> {
+        let recent = Arc::<RecentOperations>::default();
         replica.subscribe(recent.clone());
-        let (queue, places) = (Queue::new(0, Instant::now()).into(), Semaphore::new(PLACES));
+        let (queue, units) =
+            (BatchQueue::new(0, Instant::now()).into(), Semaphore::new(CAPACITY_UNITS));
         Arc::new(Self {
             replica,
-            seams,
+            environment,
             node,
             log_time: LogTime::default(),
             recent,
             queue,
             completed: Notify::new(),
-            places,
-            clocks_asked: Mutex::default(),
+            capacity: units,
+            clock_sync_started: Mutex::default(),
         })
     }
 
     /// Reserves memory for a result of this size. Call this before using the HSM.
-    pub(crate) fn place(&self, bytes: usize) -> Result<SemaphorePermit<'_>, Error> {
-        if !self.replica.has_room_for_uses() {
-            return Err(no_room());
+    pub(crate) fn reserve(&self, bytes: usize) -> Result<SemaphorePermit<'_>, Error> {
+        if !self.replica.has_space_for_operations() {
+            return Err(disk_full());
         }
-        let places = u32::try_from(1 + bytes / PLACE_BYTES).unwrap_or(u32::MAX);
-        self.places.try_acquire_many(places).map_err(|_| too_many())
+        let units = u32::try_from(1 + bytes / BYTES_PER_UNIT).unwrap_or(u32::MAX);
+        self.capacity.try_acquire_many(units).map_err(|_| queue_full())
     }
 
     /// Yields to the thread's other tasks. Meanwhile the next batch waits for this operation's
     /// record.
-    pub(crate) async fn give_way(self: &Arc<Self>) {
+    pub(crate) async fn yield_as_backlog(self: &Arc<Self>) {
         self.queue().backlog += 1;
-        let _backlog = Backlog(self);
+        let _backlog = BacklogGuard(self);
         tokio::task::yield_now().await;
     }
 
     /// Queues an audit record for commit in this Raft term, without waiting for the outcome.
-    pub(crate) fn note(self: &Arc<Self>, term: u64, record: Record) -> Result<(), Error> {
-        if !self.replica.has_room_for_uses() {
-            return Err(no_room());
+    pub(crate) fn commit_in_background(
+        self: &Arc<Self>,
+        term: u64,
+        record: AuditRecord,
+    ) -> Result<(), Error> {
+        if !self.replica.has_space_for_operations() {
+            return Err(disk_full());
         }
-        let mut queue = self.queue_of(term)?;
+        let mut queue = self.queue_for_term(term)?;
         queue.push(record, None);
-        self.launch(queue);
+        self.start_batch_if_ready(queue);
         Ok(())
     }
 
@@ -107,16 +115,16 @@ impl Release {
     pub(crate) async fn commit(
         self: &Arc<Self>,
         term: u64,
-        record: Record,
+        record: AuditRecord,
         deadline: Instant,
-    ) -> Told {
-        let releases = record.one.intent == Intent::Release;
-        let told = async {
-            let told = self.enqueue(term, record, releases).await?;
-            let mut unread = Unread { release: self, releases, told };
-            (&mut unread.told).await.unwrap_or(Err(Error::OutcomeUnknown))
+    ) -> CommitResult {
+        let returns_result = record.entry.intent == IntendedOutcome::Release;
+        let result = async {
+            let result = self.enqueue(term, record, returns_result).await?;
+            let mut unread = DeliveryGuard { committer: self, returns_result, receiver: result };
+            (&mut unread.receiver).await.unwrap_or(Err(Error::OutcomeUnknown))
         };
-        timeout_at(deadline.min(Instant::now() + COMMIT), told)
+        timeout_at(deadline.min(Instant::now() + COMMIT_TIMEOUT), result)
             .await
             .unwrap_or(Err(Error::OutcomeUnknown))
     }
@@ -127,31 +135,31 @@ impl Release {
     async fn enqueue(
         self: &Arc<Self>,
         term: u64,
-        mut record: Record,
-        releases: bool,
-    ) -> Result<oneshot::Receiver<Told>, Error> {
-        let (operation, attempt) = (record.one.operation, record.one.attribution.attempt);
+        mut record: AuditRecord,
+        returns_result: bool,
+    ) -> Result<oneshot::Receiver<CommitResult>, Error> {
+        let (operation, attempt) = (record.entry.operation, record.entry.attribution.attempt);
         loop {
             let completed = self.completed.notified();
             let unchecked = {
-                let mut queue = self.queue_of(term)?;
-                let (in_hand, Fate { attempt: known, released }) =
-                    (queue.in_hand.get(&operation), self.recent.fate(operation));
-                if attempt <= known.max(in_hand.copied().unwrap_or(0)) {
+                let mut queue = self.queue_for_term(term)?;
+                let (active_attempt, AttemptHistory { attempt: known, released }) =
+                    (queue.active_attempts.get(&operation), self.recent.history(operation));
+                if attempt <= known.max(active_attempt.copied().unwrap_or(0)) {
                     return Err(Error::OutcomeUnknown);
                 }
-                if in_hand.is_none() && record.one.again.unwrap_or(0) >= released {
-                    let (tell, told) = oneshot::channel();
-                    queue.in_hand.insert(operation, attempt);
-                    queue.push(record, Some(Waiting { operation, releases, tell }));
-                    self.launch(queue);
-                    return Ok(told);
+                if active_attempt.is_none() && record.entry.again.unwrap_or(0) >= released {
+                    let (reply, result) = oneshot::channel();
+                    queue.active_attempts.insert(operation, attempt);
+                    queue.push(record, Some(WaitingRequest { operation, returns_result, reply }));
+                    self.start_batch_if_ready(queue);
+                    return Ok(result);
                 }
-                in_hand.is_none().then_some(released)
+                active_attempt.is_none().then_some(released)
             };
             match unchecked {
                 Some(earlier) => {
-                    record.one.again = Some(self.of_same_request(earlier, &record).await?);
+                    record.entry.again = Some(self.check_same_request(earlier, &record).await?);
                 }
                 None => completed.await,
             }
@@ -160,10 +168,10 @@ impl Release {
 
     /// Checks that the `earlier` audit leaf belongs to the same request. Otherwise a member could
     /// mark another caller's leaf as undelivered by reusing its operation id.
-    async fn of_same_request(
+    async fn check_same_request(
         &self,
         earlier: u64,
-        Record { basis, one }: &Record,
+        AuditRecord { read_set, entry }: &AuditRecord,
     ) -> Result<u64, Error> {
         let files = self.replica.audit();
         let read =
@@ -173,10 +181,10 @@ impl Release {
             leaf.keys.iter().any(|key| key.name.is_empty() || key.name == name.as_str())
         };
         let is_same = (leaf.stamp.operation, &leaf.request_id)
-            == (one.operation.0, &one.attribution.request_id)
-            && (&leaf.who, leaf.edge) == (&basis.by.who(), one.attribution.edge.0)
-            && leaf.action == one.attribution.action.recorded()
-            && basis.key.as_ref().is_none_or(names);
+            == (entry.operation.0, &entry.attribution.request_id)
+            && (&leaf.who, leaf.edge) == (&read_set.by.audit_actor(), entry.attribution.edge.0)
+            && leaf.action == entry.attribution.action.audit_name()
+            && read_set.key.as_ref().is_none_or(names);
         if is_same {
             Ok(earlier)
         } else {
@@ -186,27 +194,27 @@ impl Release {
 
     /// Locks the queue for this Raft term, if it is not full. Records left from an earlier term
     /// were never proposed, so their requests fail with `NotLeader`.
-    fn queue_of(&self, term: u64) -> Result<MutexGuard<'_, Queue<Waiter>>, Error> {
+    fn queue_for_term(&self, term: u64) -> Result<MutexGuard<'_, BatchQueue<Waiter>>, Error> {
         let mut queue = self.queue();
         if queue.term < term {
-            let earlier = std::mem::replace(&mut *queue, Queue::new(term, Instant::now()));
+            let earlier = std::mem::replace(&mut *queue, BatchQueue::new(term, Instant::now()));
             queue.backlog = earlier.backlog;
             for waiting in earlier.pending.into_iter().filter_map(|(.., waiter)| waiter) {
-                drop(waiting.tell.send(Err(NOT_LEADER)));
+                drop(waiting.reply.send(Err(NOT_LEADER)));
             }
             self.completed.notify_waiters();
         }
-        if queue.pending.len() >= PLACES {
+        if queue.pending.len() >= CAPACITY_UNITS {
             queue.drop_abandoned();
         }
-        match (queue.term == term, queue.pending.len() < PLACES) {
+        match (queue.term == term, queue.pending.len() < CAPACITY_UNITS) {
             (true, true) => Ok(queue),
-            (true, false) => Err(too_many()),
+            (true, false) => Err(queue_full()),
             (false, _) => Err(NOT_LEADER),
         }
     }
 
-    fn launch(self: &Arc<Self>, mut queue: MutexGuard<'_, Queue<Waiter>>) {
+    fn start_batch_if_ready(self: &Arc<Self>, mut queue: MutexGuard<'_, BatchQueue<Waiter>>) {
         queue.drop_abandoned();
         let (sealed, term) = (queue.seal(Instant::now()), queue.term);
         PENDING.set(queue.pending.len());
@@ -215,13 +223,13 @@ impl Release {
         if let Some((batch, waiters)) = sealed {
             // Commit in a separate task, because the request that triggered the batch may be
             // cancelled.
-            self.replica.runtime().spawn(Arc::clone(self).fly(term, batch, waiters));
+            self.replica.runtime().spawn(Arc::clone(self).commit_batch(term, batch, waiters));
         }
     }
 
     /// Proposes a batch exactly once and notifies its requests. A rejected batch is never proposed
     /// again, so that the attempts of an operation appear in the log in order.
-    async fn fly(self: Arc<Self>, term: u64, batch: Uses, waiters: Vec<Waiter>) {
+    async fn commit_batch(self: Arc<Self>, term: u64, batch: Uses, waiters: Vec<Waiter>) {
         let began = Instant::now();
         let verdicts = self.propose(term, Uses { leader: self.node, ..batch }).await;
         if verdicts.is_ok() {
@@ -236,30 +244,31 @@ impl Release {
                     verdicts.as_ref().ok().map(|verdicts| verdicts.first),
                     began.elapsed(),
                 );
-                let callers = queue.in_hand.len();
-                gathers_until = queue.gather(callers, Instant::now());
+                let callers = queue.active_attempts.len();
+                gathers_until = queue.plan_wait(callers, Instant::now());
                 for waiting in waiters.iter().flatten() {
-                    queue.in_hand.remove(&waiting.operation);
+                    queue.active_attempts.remove(&waiting.operation);
                 }
-                self.launch(queue);
+                self.start_batch_if_ready(queue);
             }
         }
         self.completed.notify_waiters();
         for (at, waiter) in waiters.into_iter().enumerate() {
-            let Some(Waiting { releases, tell, .. }) = waiter else { continue };
-            let told = verdicts.as_ref().map(|it| (it.each[at], it.first + at as u64));
-            if let Err(unread) = tell.send(told.map_err(Error::clone)) {
-                self.lose(releases, &unread);
+            let Some(WaitingRequest { returns_result, reply, .. }) = waiter else { continue };
+            let result = verdicts.as_ref().map(|it| (it.each[at], it.first + at as u64));
+            if let Err(unread) = reply.send(result.map_err(Error::clone)) {
+                self.report_undelivered(returns_result, &unread);
             }
         }
         if let Some(until) = gathers_until {
             sleep_until(until).await;
-            self.launch(self.queue());
+            self.start_batch_if_ready(self.queue());
         }
     }
 
-    async fn propose(&self, term: u64, batch: Uses) -> Result<Verdicts, Error> {
-        let (at, operation, by) = (self.time().await?, self.seams.operation()?, Principal::Cluster);
+    async fn propose(&self, term: u64, batch: Uses) -> Result<CommitVerdicts, Error> {
+        let (at, operation, by) =
+            (self.timestamp().await?, self.environment.new_operation_id()?, Principal::Cluster);
         let command = Command {
             at,
             operation,
@@ -268,96 +277,100 @@ impl Release {
             change: batch.into(),
             attribution: None,
         };
-        let committed =
-            match self.replica.propose_in_term(term, command, Instant::now() + FLIGHT).await {
-                Err(raft_store::ProposeError::StorageFull) => return Err(no_room()),
-                committed => committed?,
-            };
-        Verdicts::read(committed.outcome?.receipt)
+        let committed = match self
+            .replica
+            .propose_in_term(term, command, Instant::now() + PROPOSAL_TIMEOUT)
+            .await
+        {
+            Err(raft_store::ProposeError::StorageFull) => return Err(disk_full()),
+            committed => committed?,
+        };
+        CommitVerdicts::read(committed.outcome?.receipt)
             .map_err(|_| Error::Internal("a batch has no verdicts".into()))
     }
 
     /// A timestamp that the state machine will accept: this node's clock, or the replicated time if
     /// this node is still far ahead after a majority's clocks were polled.
-    async fn time(&self) -> Result<Time, Error> {
+    async fn timestamp(&self) -> Result<Time, Error> {
         let read =
-            || Ok::<_, Error>((self.seams.now(), self.replica.read(|view| view::now(view))?));
+            || Ok::<_, Error>((self.environment.now(), self.replica.read(|view| view::now(view))?));
         let (mut now, mut log) = read()?;
-        if now > log.plus(MAX_JUMP) {
+        if now > log.plus(CLOCK_JUMP_MAX) {
             let until = {
-                let mut asked = self.clocks_asked.lock().unwrap_or_else(PoisonError::into_inner);
-                asked.take_if(|at| at.elapsed() > CLOCKS_AGAIN);
-                *asked.get_or_insert_with(Instant::now) + CLOCKS
+                let mut started =
+                    self.clock_sync_started.lock().unwrap_or_else(PoisonError::into_inner);
+                started.take_if(|at| at.elapsed() > CLOCK_SYNC_INTERVAL);
+                *started.get_or_insert_with(Instant::now) + CLOCK_SYNC_TIMEOUT
             };
-            if Instant::now() < until && self.log_time.bring_up(until).await.is_ok() {
+            if Instant::now() < until && self.log_time.request_update(until).await.is_ok() {
                 (now, log) = read()?;
             }
         }
-        Ok(if now > log.plus(MAX_JUMP) { log } else { now })
+        Ok(if now > log.plus(CLOCK_JUMP_MAX) { log } else { now })
     }
 
     /// If a request was cancelled after its success was recorded, reports in the next batch that
     /// the result was never delivered.
-    fn lose(self: &Arc<Self>, releases: bool, told: &Told) {
-        if let (true, Ok((Verdict::Stands, leaf))) = (releases, told) {
+    fn report_undelivered(self: &Arc<Self>, returns_result: bool, result: &CommitResult) {
+        if let (true, Ok((CommitVerdict::Stands, leaf))) = (returns_result, result) {
             let mut queue = self.queue();
-            queue.lost.push(*leaf);
-            self.launch(queue);
+            queue.undelivered.push(*leaf);
+            self.start_batch_if_ready(queue);
         }
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue<Waiter>> {
+    fn queue(&self) -> MutexGuard<'_, BatchQueue<Waiter>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Queue<Waiter> {
+impl BatchQueue<Waiter> {
     /// Drops the records of cancelled requests from the front of the queue, where timeouts occur
     /// first. Those requests returned no result, so they need no audit leaf.
     fn drop_abandoned(&mut self) {
         let is_gone = |(.., waiter): &mut (_, _, Waiter)| {
-            waiter.as_ref().is_some_and(|it| it.tell.is_closed())
+            waiter.as_ref().is_some_and(|it| it.reply.is_closed())
         };
-        while let Some((_, one, _)) = self.pending.pop_front_if(is_gone) {
-            self.in_hand.remove(&one.operation);
+        while let Some((_, entry, _)) = self.pending.pop_front_if(is_gone) {
+            self.active_attempts.remove(&entry.operation);
         }
     }
 }
 
 /// Removes an operation from the backlog count when dropped, so that the next batch does not wait
 /// for a cancelled request.
-struct Backlog<'a>(&'a Arc<Release>);
+struct BacklogGuard<'a>(&'a Arc<AuditCommitter>);
 
-impl Drop for Backlog<'_> {
+impl Drop for BacklogGuard<'_> {
     fn drop(&mut self) {
         let mut queue = self.0.queue();
         queue.backlog -= 1;
-        self.0.launch(queue);
+        self.0.start_batch_if_ready(queue);
     }
 }
 
 /// Detects a commit result that arrives just as its request is cancelled, and reports it as
 /// undelivered.
-struct Unread<'a> {
-    release: &'a Arc<Release>,
-    releases: bool,
-    told: oneshot::Receiver<Told>,
+struct DeliveryGuard<'a> {
+    committer: &'a Arc<AuditCommitter>,
+    returns_result: bool,
+    receiver: oneshot::Receiver<CommitResult>,
 }
 
-impl Drop for Unread<'_> {
+impl Drop for DeliveryGuard<'_> {
     fn drop(&mut self) {
-        self.told.close();
-        if let Ok(told) = self.told.try_recv() {
-            self.release.lose(self.releases, &told);
+        self.receiver.close();
+        if let Ok(result) = self.receiver.try_recv() {
+            self.committer.report_undelivered(self.returns_result, &result);
         }
     }
 }
 
-fn no_room() -> Error {
+fn disk_full() -> Error {
     Error::AuditDegraded("the disks have no room for audit records".into())
 }
 
-fn too_many() -> Error {
+fn queue_full() -> Error {
     Error::AuditDegraded(
         "too many operations are waiting for their audit records: retry later".into(),
     )

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use model::{Counted, Principal};
+use model::{Principal, RequestTally};
 use model_types::{Action, Span, Time};
 
 /// How many source networks get their own counter. Any further networks are counted as `other`.
@@ -14,36 +14,42 @@ const NETWORKS_MAX: usize = 64;
 const DENIALS_MAX: u32 = 100;
 /// How long reads are counted before the total is written to the audit log. Totals of failed
 /// requests are written without delay.
-const READS_FOR: Span = Span(60_000);
+const READ_COUNT_PERIOD: Span = Span(60_000);
 
 /// Request totals that have not been written to the audit log yet.
 #[derive(Debug, Default)]
-pub struct Counts(Mutex<Tables>);
+pub struct RequestCounters(Mutex<CounterTables>);
 
 #[derive(Debug, Default)]
-struct Tables {
-    strangers: BTreeMap<Option<IpAddr>, u64>,
+struct CounterTables {
+    unauthenticated: BTreeMap<Option<IpAddr>, u64>,
     callers: BTreeMap<(Principal, Action, &'static str), (Time, u64)>,
     /// The current second, and each principal's number of denials in that second.
     denials: (u64, BTreeMap<Principal, u32>),
 }
 
-impl Counts {
+impl RequestCounters {
     pub(crate) const READ: &str = "counted";
     /// The maximum number of counters in one report from a node to the leader.
-    pub const TAKEN_MAX: usize = 256;
+    pub const REPORT_SIZE_MAX: usize = 256;
 
     /// Counts an unauthenticated request under its source network (/24 for IPv4, /64 for IPv6).
-    pub fn stranger(&self, source: Option<IpAddr>) {
-        let strangers = &mut self.tables().strangers;
-        let has_place = |network: &IpAddr| {
-            strangers.len() < NETWORKS_MAX || strangers.contains_key(&Some(*network))
+    pub fn count_unauthenticated(&self, source: Option<IpAddr>) {
+        let networks = &mut self.tables().unauthenticated;
+        let has_counter = |network: &IpAddr| {
+            networks.len() < NETWORKS_MAX || networks.contains_key(&Some(*network))
         };
-        let network = source.map(network).filter(has_place);
-        *strangers.entry(network).or_default() += 1;
+        let network = source.map(network).filter(has_counter);
+        *networks.entry(network).or_default() += 1;
     }
 
-    pub(crate) fn caller(&self, by: Principal, action: Action, reason: &'static str, now: Time) {
+    pub(crate) fn count_for_caller(
+        &self,
+        by: Principal,
+        action: Action,
+        reason: &'static str,
+        now: Time,
+    ) {
         self.tables().callers.entry((by, action, reason)).or_insert((now, 0)).1 += 1;
     }
 
@@ -57,23 +63,23 @@ impl Counts {
         *count <= DENIALS_MAX
     }
 
-    pub fn take_strangers(&self) -> Vec<(String, u64)> {
+    pub fn take_unauthenticated(&self) -> Vec<(String, u64)> {
         let named = |(network, count)| match network {
             Some(IpAddr::V4(network)) => (format!("{network}/24"), count),
             Some(IpAddr::V6(network)) => (format!("{network}/64"), count),
             None => ("other".to_owned(), count),
         };
-        std::mem::take(&mut self.tables().strangers).into_iter().map(named).collect()
+        std::mem::take(&mut self.tables().unauthenticated).into_iter().map(named).collect()
     }
 
     /// Removes and returns the per-caller totals that are due to be written to the audit log.
-    pub fn take_callers(&self, now: Time) -> Vec<Counted> {
+    pub fn take_callers(&self, now: Time) -> Vec<RequestTally> {
         let callers = &mut self.tables().callers;
         let due = callers.extract_if(.., |(.., reason), (since, _)| {
-            *reason != Self::READ || since.plus(READS_FOR) <= now
+            *reason != Self::READ || since.plus(READ_COUNT_PERIOD) <= now
         });
-        due.take(Self::TAKEN_MAX)
-            .map(|((by, action, reason), (since, count))| Counted {
+        due.take(Self::REPORT_SIZE_MAX)
+            .map(|((by, action, reason), (since, count))| RequestTally {
                 by,
                 action,
                 reason: reason.into(),
@@ -83,7 +89,7 @@ impl Counts {
             .collect()
     }
 
-    fn tables(&self) -> MutexGuard<'_, Tables> {
+    fn tables(&self) -> MutexGuard<'_, CounterTables> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -100,24 +106,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn strangers_from_everywhere_take_a_bounded_table_and_all_count() {
-        let counts = Counts::default();
+    fn unauthenticated_requests_are_all_counted_in_a_bounded_table() {
+        let counts = RequestCounters::default();
         for address in 0..100_000 {
-            counts.stranger(Some(Ipv4Addr::from_bits(address).into()));
+            counts.count_unauthenticated(Some(Ipv4Addr::from_bits(address).into()));
         }
-        let taken = counts.take_strangers();
+        let taken = counts.take_unauthenticated();
         assert_eq!(taken.len(), NETWORKS_MAX + 1);
         assert_eq!(taken[2], ("0.0.1.0/24".into(), 256));
         assert_eq!(taken.iter().map(|(_, count)| count).sum::<u64>(), 100_000);
-        assert_eq!(counts.take_strangers(), []);
+        assert_eq!(counts.take_unauthenticated(), []);
     }
 
     #[test]
     fn denials_have_a_leaf_each_up_to_a_rate_and_reads_wait_a_minute() {
-        let (counts, by) = (Counts::default(), Principal::Cluster);
+        let (counts, by) = (RequestCounters::default(), Principal::Cluster);
         assert_eq!((0..2_000).filter(|ms| counts.denial_has_leaf(&by, Time(*ms))).count(), 200);
-        counts.caller(by.clone(), Action::ShowKey, Counts::READ, Time(0));
-        counts.caller(by, Action::Encrypt, "forbidden", Time(0));
+        counts.count_for_caller(by.clone(), Action::ShowKey, RequestCounters::READ, Time(0));
+        counts.count_for_caller(by, Action::Encrypt, "forbidden", Time(0));
         let due = |ms| counts.take_callers(Time(ms)).iter().map(|it| it.action).collect::<Vec<_>>();
         assert_eq!(
             [due(1), due(59_999), due(60_000)],

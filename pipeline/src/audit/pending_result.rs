@@ -8,14 +8,14 @@ use crate::Error;
 /// The per-item results of a cryptographic operation, with usage counts for its audit record. Only
 /// `CryptoOperations::perform` can take the results out.
 #[derive(Debug)]
-pub struct Held<T> {
+pub struct PendingResult<T> {
     pub(crate) items: Vec<Result<T, Error>>,
     /// Usage counts for each key version, in the order in which the batch first used them.
     pub(crate) versions: Vec<VersionUse>,
 }
 
-impl<T> Held<T> {
-    pub fn for_items(items: usize) -> Self {
+impl<T> PendingResult<T> {
+    pub fn with_capacity(items: usize) -> Self {
         Self { items: Vec::with_capacity(items), versions: Vec::new() }
     }
 

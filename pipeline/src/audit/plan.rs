@@ -1,23 +1,23 @@
 //! Pure functions that decide how a response is represented in the audit log.
 
-use model::Intent;
+use model::IntendedOutcome;
 
 use super::committer::NOT_LEADER;
-use crate::{Counts, Error};
+use crate::{Error, RequestCounters};
 
 /// The kind of a request, as far as the audit log is concerned.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Nature {
+pub enum AuditKind {
     Read,
     /// A cryptographic operation, such as encrypt or sign.
-    Use,
+    Operation,
     Change,
 }
 
 /// The properties of a response that determine how it is audited.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ResponseSummary<'a> {
-    pub(crate) kind: Nature,
+    pub(crate) kind: AuditKind,
     pub(crate) error: Option<&'a Error>,
     pub(crate) dry_run: bool,
     pub(crate) stale: bool,
@@ -26,7 +26,7 @@ pub(crate) struct ResponseSummary<'a> {
 #[derive(Debug, PartialEq)]
 pub(crate) enum AuditPlan {
     /// Write an audit record with this outcome.
-    Record(Intent),
+    Record(IntendedOutcome),
     /// Write no audit record, and only increment the caller's counter for this reason.
     Count(&'static str),
 }
@@ -49,7 +49,7 @@ impl ResponseSummary<'_> {
 
     /// Whether the response is sent without waiting for its audit record to be committed.
     pub(crate) fn is_recorded_in_background(self) -> bool {
-        self.dry_run || (self.kind == Nature::Read && !self.is_denial())
+        self.dry_run || (self.kind == AuditKind::Read && !self.is_denial())
     }
 
     /// Chooses between an audit record and a counter. `counts_reads` is the cluster setting that
@@ -57,21 +57,21 @@ impl ResponseSummary<'_> {
     pub(crate) fn plan(self, counts_reads: bool) -> AuditPlan {
         let reason = self.reason().unwrap_or("");
         if self.stale || (counts_reads && self.is_recorded_in_background()) {
-            return AuditPlan::Count(if self.is_denial() { reason } else { Counts::READ });
+            return AuditPlan::Count(if self.is_denial() { reason } else { RequestCounters::READ });
         }
         if matches!(self.error, Some(Error::AuditDegraded(_))) {
             return AuditPlan::Count(reason);
         }
         AuditPlan::Record(if self.is_recorded_in_background() {
-            Intent::Note(reason.into())
+            IntendedOutcome::Note(reason.into())
         } else if self.is_denial() {
-            Intent::Deny(reason.into())
+            IntendedOutcome::Deny(reason.into())
         } else if self.error.is_none() {
-            Intent::Confirm
-        } else if self.kind == Nature::Use {
-            Intent::Fail(reason.into())
+            IntendedOutcome::Confirm
+        } else if self.kind == AuditKind::Operation {
+            IntendedOutcome::Fail(reason.into())
         } else {
-            Intent::Reject(reason.into())
+            IntendedOutcome::Reject(reason.into())
         })
     }
 
@@ -83,8 +83,8 @@ impl ResponseSummary<'_> {
         }
         match (self.error, self.kind) {
             (None, _) => AuditFallback::LeaveToGateway,
-            (Some(_), Nature::Use) => AuditFallback::Fail(failure),
-            (Some(_), Nature::Read | Nature::Change) => AuditFallback::Fail(NOT_LEADER),
+            (Some(_), AuditKind::Operation) => AuditFallback::Fail(failure),
+            (Some(_), AuditKind::Read | AuditKind::Change) => AuditFallback::Fail(NOT_LEADER),
         }
     }
 
@@ -93,19 +93,19 @@ impl ResponseSummary<'_> {
     }
 
     fn is_denial(self) -> bool {
-        self.error.is_some_and(Error::denies)
+        self.error.is_some_and(Error::is_denial)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Nature::{Change, Read, Use};
+    use super::AuditKind::{Change, Operation, Read};
     use super::*;
 
     const DENIED: Option<&Error> = Some(&Error::Forbidden);
     const FAILED: Option<&Error> = Some(&Error::HsmUnavailable);
 
-    fn response(kind: Nature, error: Option<&Error>) -> ResponseSummary<'_> {
+    fn response(kind: AuditKind, error: Option<&Error>) -> ResponseSummary<'_> {
         ResponseSummary { kind, error, dry_run: false, stale: false }
     }
 
@@ -116,19 +116,35 @@ mod tests {
         let stale = |error| ResponseSummary { stale: true, ..response(Read, error) };
         let degraded = Error::AuditDegraded(String::new());
         for (response, counts_reads, expected) in [
-            (response(Read, None), false, Record(Intent::Note(String::new()))),
-            (response(Read, FAILED), false, Record(Intent::Note("hsm_unavailable".into()))),
+            (response(Read, None), false, Record(IntendedOutcome::Note(String::new()))),
+            (
+                response(Read, FAILED),
+                false,
+                Record(IntendedOutcome::Note("hsm_unavailable".into())),
+            ),
             (response(Read, None), true, Count("counted")),
             (response(Read, FAILED), true, Count("counted")),
-            (response(Read, DENIED), true, Record(Intent::Deny("forbidden".into()))),
-            (response(Use, None), true, Record(Intent::Confirm)),
-            (response(Use, FAILED), true, Record(Intent::Fail("hsm_unavailable".into()))),
-            (response(Use, Some(&Error::Frozen)), false, Record(Intent::Deny("frozen".into()))),
-            (response(Use, Some(&degraded)), false, Count("audit_degraded")),
-            (response(Change, None), false, Record(Intent::Confirm)),
-            (response(Change, FAILED), false, Record(Intent::Reject("hsm_unavailable".into()))),
-            (dry_run(Some(&Error::DryRun)), false, Record(Intent::Note("dry_run".into()))),
-            (dry_run(DENIED), false, Record(Intent::Note("forbidden".into()))),
+            (response(Read, DENIED), true, Record(IntendedOutcome::Deny("forbidden".into()))),
+            (response(Operation, None), true, Record(IntendedOutcome::Confirm)),
+            (
+                response(Operation, FAILED),
+                true,
+                Record(IntendedOutcome::Fail("hsm_unavailable".into())),
+            ),
+            (
+                response(Operation, Some(&Error::Frozen)),
+                false,
+                Record(IntendedOutcome::Deny("frozen".into())),
+            ),
+            (response(Operation, Some(&degraded)), false, Count("audit_degraded")),
+            (response(Change, None), false, Record(IntendedOutcome::Confirm)),
+            (
+                response(Change, FAILED),
+                false,
+                Record(IntendedOutcome::Reject("hsm_unavailable".into())),
+            ),
+            (dry_run(Some(&Error::DryRun)), false, Record(IntendedOutcome::Note("dry_run".into()))),
+            (dry_run(DENIED), false, Record(IntendedOutcome::Note("forbidden".into()))),
             (dry_run(DENIED), true, Count("forbidden")),
             (stale(None), false, Count("counted")),
             (stale(DENIED), false, Count("forbidden")),
@@ -146,7 +162,7 @@ mod tests {
             (response(Read, None), NOT_LEADER, Count("unrecorded")),
             (response(Read, FAILED), NOT_LEADER, Count("hsm_unavailable")),
             (response(Read, DENIED), Error::OutcomeUnknown, Fail(NOT_LEADER)),
-            (response(Use, FAILED), Error::OutcomeUnknown, Fail(Error::OutcomeUnknown)),
+            (response(Operation, FAILED), Error::OutcomeUnknown, Fail(Error::OutcomeUnknown)),
             (response(Change, FAILED), Error::OutcomeUnknown, Fail(NOT_LEADER)),
             (response(Change, None), NOT_LEADER, LeaveToGateway),
             (response(Change, None), Error::StorageFull, Count("unrecorded")),

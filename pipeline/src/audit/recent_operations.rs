@@ -9,14 +9,14 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use foldhash::fast::RandomState;
-use merkle_log::{Outcome, Stamp, bundle};
+use merkle_log::{LeafHeader, Outcome, bundle};
 use model_types::OperationId;
 use raft_store::{AuditFiles, Subscriber};
 use tokio::time::Instant;
 
 /// What the audit log says about the earlier attempts of one operation.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
-pub(crate) struct Fate {
+pub(crate) struct AttemptHistory {
     /// The highest attempt number that has an audit leaf, or 0 if there is none.
     pub(crate) attempt: u16,
     /// The index of the operation's latest successful audit leaf, or 0 if there is none. Leaf 0
@@ -25,18 +25,18 @@ pub(crate) struct Fate {
 }
 
 #[derive(Debug)]
-pub(crate) struct Recent(Mutex<Window>);
+pub(crate) struct RecentOperations(Mutex<RetryWindow>);
 
 #[derive(Debug)]
-struct Window {
+struct RetryWindow {
     /// One entry per audit leaf, oldest first: operation id, outcome, and `clock` when it was
     /// added. Only half of the id is stored, so a match must be confirmed against the leaf.
-    order: VecDeque<(u64, Fate, u64)>,
+    order: VecDeque<(u64, AttemptHistory, u64)>,
     /// How many entries of `order` have been added to the hash index. Only a leader does lookups,
     /// so followers never build the index.
     indexed: usize,
-    fates: HashMap<u64, Fate, RandomState>,
-    /// Elapsed milliseconds as summed by [`Stamp::step`], and the timestamp of the latest audit
+    histories: HashMap<u64, AttemptHistory, RandomState>,
+    /// Elapsed milliseconds as summed by [`LeafHeader::capped_elapsed`], and the timestamp of the latest audit
     /// leaf.
     clock: (u64, u64),
     /// Set at startup and when a snapshot is installed, because recent audit leaves may then be
@@ -44,76 +44,83 @@ struct Window {
     gap: Option<Instant>,
 }
 
-impl Default for Recent {
+impl Default for RecentOperations {
     fn default() -> Self {
-        Self(Mutex::new(Window {
+        Self(Mutex::new(RetryWindow {
             order: VecDeque::new(),
             indexed: 0,
-            fates: HashMap::default(),
+            histories: HashMap::default(),
             clock: (0, 0),
             gap: Some(Instant::now()),
         }))
     }
 }
 
-impl Recent {
-    pub(crate) fn fate(&self, operation: OperationId) -> Fate {
-        let Window { order, indexed, fates, .. } = &mut *self.window();
-        for (operation, told, _) in order.range(*indexed..) {
-            let fate = fates.entry(*operation).or_default();
-            *fate = Fate {
-                attempt: fate.attempt.max(told.attempt),
-                released: fate.released.max(told.released),
+impl RecentOperations {
+    pub(crate) fn history(&self, operation: OperationId) -> AttemptHistory {
+        let RetryWindow { order, indexed, histories, .. } = &mut *self.window();
+        for (operation, entry, _) in order.range(*indexed..) {
+            let history = histories.entry(*operation).or_default();
+            *history = AttemptHistory {
+                attempt: history.attempt.max(entry.attempt),
+                released: history.released.max(entry.released),
             };
         }
         *indexed = order.len();
-        fates.get(&half(operation.0)).copied().unwrap_or_default()
+        histories.get(&id_prefix(operation.0)).copied().unwrap_or_default()
     }
 
     /// Whether every operation that could still be retried is known. Missing leaves stop mattering
     /// once the retry window has passed.
     pub(crate) fn is_complete(&self) -> bool {
-        self.window().gap.is_none_or(|since| since.elapsed() > Duration::from_millis(Stamp::WINDOW))
+        self.window().gap.is_none_or(|since| {
+            since.elapsed() > Duration::from_millis(LeafHeader::RETRY_WINDOW_MS)
+        })
     }
 
     /// Loads the operations within the retry window from the audit files, if the files are
     /// readable.
-    pub(crate) fn fill(&self, files: &AuditFiles) {
+    pub(crate) fn load(&self, files: &AuditFiles) {
         let gap = self.window().gap;
         let (mut covered, mut later) = (0, None);
-        for stretch in files.stretches(files.kept()).rev() {
+        for stretch in files.batches(files.retained_range()).rev() {
             let Ok(stretch) = stretch else { return };
             let stamps: Vec<_> = stretch
                 .leaves()
-                .filter_map(|(index, leaf)| Some((index, Stamp::of(leaf).ok()?)))
+                .filter_map(|(index, leaf)| Some((index, LeafHeader::parse(leaf).ok()?)))
                 .collect();
             let mut window = self.window();
             for (index, stamp) in stamps.into_iter().rev() {
-                covered += later.replace(stamp.at).map_or(0, |later| Stamp::step(stamp.at, later));
-                window.note(index, &stamp);
+                covered += later
+                    .replace(stamp.at)
+                    .map_or(0, |later| LeafHeader::capped_elapsed(stamp.at, later));
+                window.insert(index, &stamp);
             }
-            if covered > Stamp::WINDOW {
+            if covered > LeafHeader::RETRY_WINDOW_MS {
                 break;
             }
         }
         self.window().gap.take_if(|since| Some(*since) == gap);
     }
 
-    fn window(&self) -> MutexGuard<'_, Window> {
+    fn window(&self) -> MutexGuard<'_, RetryWindow> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Subscriber for Recent {
+impl Subscriber for RecentOperations {
     fn appended(&self, first: u64, leaves: &[u8]) {
         let mut window = self.window();
         for (index, leaf) in (first..).zip(bundle::leaves(leaves)) {
-            if let Ok(stamp) = Stamp::of(leaf) {
-                window.clock = (window.clock.0 + Stamp::step(window.clock.1, stamp.at), stamp.at);
-                window.note(index, &stamp);
+            if let Ok(stamp) = LeafHeader::parse(leaf) {
+                window.clock = (
+                    window.clock.0 + LeafHeader::capped_elapsed(window.clock.1, stamp.at),
+                    stamp.at,
+                );
+                window.insert(index, &stamp);
             }
         }
-        window.forget();
+        window.evict_expired();
     }
 
     fn replaced(&self) {
@@ -121,34 +128,36 @@ impl Subscriber for Recent {
     }
 }
 
-impl Window {
+impl RetryWindow {
     /// Adds an audit leaf to the window. Leaves may be added in any order and more than once.
-    fn note(&mut self, index: u64, stamp: &Stamp) {
+    fn insert(&mut self, index: u64, stamp: &LeafHeader) {
         let is_released = stamp.outcome == Outcome::Released;
         if is_released || (stamp.attempt > 1 && stamp.outcome != Outcome::Superseded) {
-            let fate =
-                Fate { attempt: stamp.attempt, released: if is_released { index } else { 0 } };
-            self.order.push_back((half(stamp.operation), fate, self.clock.0));
+            let history = AttemptHistory {
+                attempt: stamp.attempt,
+                released: if is_released { index } else { 0 },
+            };
+            self.order.push_back((id_prefix(stamp.operation), history, self.clock.0));
         }
     }
 
-    fn forget(&mut self) {
+    fn evict_expired(&mut self) {
         while let Some((operation, ..)) =
-            self.order.pop_front_if(|(.., at)| *at + Stamp::WINDOW < self.clock.0)
+            self.order.pop_front_if(|(.., at)| *at + LeafHeader::RETRY_WINDOW_MS < self.clock.0)
         {
             if self.indexed > 0 {
                 self.indexed -= 1;
-                self.fates.remove(&operation);
+                self.histories.remove(&operation);
             }
         }
         if self.order.capacity() > 8 * self.order.len().max(1_024) {
             self.order.shrink_to_fit();
-            self.fates.shrink_to_fit();
+            self.histories.shrink_to_fit();
         }
     }
 }
 
-fn half(operation: [u8; 16]) -> u64 {
+fn id_prefix(operation: [u8; 16]) -> u64 {
     u64::from_be_bytes(operation.as_chunks().0[0])
 }
 
@@ -159,7 +168,13 @@ mod tests {
     use super::*;
 
     fn leaf(operation: u8, attempt: u16, at: u64, outcome: Outcome) -> Vec<u8> {
-        let stamp = Stamp { operation: [operation; 16], attempt, at, outcome, ..Stamp::default() };
+        let stamp = LeafHeader {
+            operation: [operation; 16],
+            attempt,
+            at,
+            outcome,
+            ..LeafHeader::default()
+        };
         let mut bundle = Vec::new();
         Leaf { stamp, ..Leaf::default() }.push_to(&mut bundle);
         bundle
@@ -167,14 +182,17 @@ mod tests {
 
     #[test]
     fn an_operation_is_known_for_the_window_however_the_clock_jumps() {
-        let recent = Recent::default();
+        let recent = RecentOperations::default();
         let attempts = [(1, Outcome::Released), (2, Outcome::Failed), (3, Outcome::Superseded)];
         recent
             .appended(5, &attempts.map(|(attempt, outcome)| leaf(1, attempt, 0, outcome)).concat());
         for hour in 1..=21 {
-            assert_eq!(recent.fate(OperationId([1; 16])), Fate { attempt: 2, released: 5 });
+            assert_eq!(
+                recent.history(OperationId([1; 16])),
+                AttemptHistory { attempt: 2, released: 5 }
+            );
             recent.appended(7 + hour, &leaf(2, 1, hour * 3_600_000, Outcome::Noted));
         }
-        assert_eq!(recent.fate(OperationId([1; 16])), Fate::default());
+        assert_eq!(recent.history(OperationId([1; 16])), AttemptHistory::default());
     }
 }

@@ -13,14 +13,14 @@ pub trait Tagger: Send + Sync {
 /// Holds the tagger once the audit key is unwrapped. Until then text is recorded as untagged,
 /// because a revocation must never wait for the HSM.
 #[derive(Default)]
-pub(crate) struct Tags(RwLock<Option<Arc<dyn Tagger>>>);
+pub(crate) struct OptionalTagger(RwLock<Option<Arc<dyn Tagger>>>);
 
-impl Tags {
+impl OptionalTagger {
     pub(crate) fn set(&self, tagger: Arc<dyn Tagger>) {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(tagger);
     }
 
-    pub(crate) fn of(&self, text: &[u8]) -> Tag {
+    pub(crate) fn tag(&self, text: &[u8]) -> Tag {
         let tagger = self.0.read().unwrap_or_else(PoisonError::into_inner);
         tagger.as_ref().map_or(Tag::Untagged, |tagger| tagger.tag(text))
     }

@@ -6,44 +6,45 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use identity::{Identity, Jwt, Refused};
+use identity::{CredentialError, Identity, Jwt};
 use model::{
-    Broken, Issuer, IssuerBody, Principal, Session, Token, TokenDetails, Vouched, Vouches, view,
+    CredentialRules, Issuer, IssuerBody, Principal, Session, SessionOrigin, StateReadError, Token,
+    TokenDetails, view,
 };
 use model_types::issuer::{IssuerKind, SubjectType};
 use model_types::{AuthMethod, MachineId, Name, Network, Time};
 use sha2::{Digest, Sha256};
 
-use crate::authn::caller::{Caller, Verified, subject};
+use crate::authn::caller::{Caller, VerifiedCredential, subject};
 use crate::authn::credential::{Credential, digests};
-use crate::authz::tracking_view::Noting;
-use crate::cache::Derived;
+use crate::authz::tracking_view::TrackingView;
+use crate::cache::AuthorizationCache;
 
 #[derive(Debug)]
-pub(crate) enum Stranger {
+pub(crate) enum AuthenticationFailure {
     Unknown,
     /// The credential was rejected for a known reason, which only admins may see.
-    Rejected(Refused),
+    Rejected(CredentialError),
     /// The JWT's signing key is unknown. This issuer may have published a key that is not stored
     /// yet.
-    KeyOf(Name),
-    Broken(Broken),
+    UnknownSigningKey(Name),
+    Broken(StateReadError),
 }
 
-impl From<Broken> for Stranger {
-    fn from(broken: Broken) -> Self {
+impl From<StateReadError> for AuthenticationFailure {
+    fn from(broken: StateReadError) -> Self {
         Self::Broken(broken)
     }
 }
 
-pub(crate) struct Authenticating<'a> {
-    pub(crate) derived: &'a Derived,
-    pub(crate) view: &'a Noting<'a>,
-    pub(crate) source: Source,
+pub(crate) struct Authenticator<'a> {
+    pub(crate) cache: &'a AuthorizationCache,
+    pub(crate) view: &'a TrackingView<'a>,
+    pub(crate) source: SourceCheck,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Source {
+pub(crate) enum SourceCheck {
     /// The client's address. If it is unknown, credentials restricted to certain networks are
     /// rejected.
     At(Option<IpAddr>),
@@ -52,42 +53,51 @@ pub(crate) enum Source {
 }
 
 /// The identity in a verified credential, and the fingerprint of the key that signed it.
-type Checked = Result<(Identity, Option<[u8; 16]>), Refused>;
+type VerificationResult = Result<(Identity, Option<[u8; 16]>), CredentialError>;
 
-impl Authenticating<'_> {
-    pub(crate) fn caller(&self, credential: &Credential) -> Result<Caller, Stranger> {
+impl Authenticator<'_> {
+    pub(crate) fn authenticate(
+        &self,
+        credential: &Credential,
+    ) -> Result<Caller, AuthenticationFailure> {
         let verified = match credential {
-            Credential::None => return Err(Stranger::Unknown),
+            Credential::None => return Err(AuthenticationFailure::Unknown),
             Credential::Bearer { digest } => {
-                return self.of_token(&known(view::token_by_digest(self.view, digest)?)?);
+                return self
+                    .token_caller(&require_present(view::token_by_digest(self.view, digest)?)?);
             }
-            Credential::Secret { digest } => return self.of_secret(digest),
-            Credential::Jwt { digest, text } => self.remembered(*digest, || self.jwt(text))?,
+            Credential::Secret { digest } => return self.machine_caller(digest),
+            Credential::Jwt { digest, text } => self.verify_cached(*digest, || self.jwt(text))?,
             Credential::Certificates { chain } => {
                 let each = chain.iter().map(Sha256::digest);
                 let digest = each.fold(Sha256::new(), Digest::chain_update).finalize().into();
-                self.remembered(digest, || self.certificate(chain))?
+                self.verify_cached(digest, || self.certificate(chain))?
             }
             Credential::Reviewed { issuer, revision, digests, identity } => {
                 let issuer = view::issuer(self.view, issuer)?.filter(|it| it.revision == *revision);
-                let issuer = known(issuer)?;
-                let body = self.derived.issuer(&self.view.covered(), &issuer)?;
-                Arc::new(verified(&issuer, &body, ((**identity).clone(), None), digests.clone()))
+                let issuer = require_present(issuer)?;
+                let body = self.cache.issuer(&self.view.untracked(), &issuer)?;
+                Arc::new(verified_credential(
+                    &issuer,
+                    &body,
+                    ((**identity).clone(), None),
+                    digests.clone(),
+                ))
             }
         };
-        self.of_verified(verified)
+        self.issuer_caller(verified)
     }
 
-    pub(crate) fn of_token(&self, token: &Token) -> Result<Caller, Stranger> {
-        self.check_end(token.expires_at)?;
-        let (details, subject) = match self.derived.tokens.get(&token.id) {
+    pub(crate) fn token_caller(&self, token: &Token) -> Result<Caller, AuthenticationFailure> {
+        self.check_expiry(token.expires_at)?;
+        let (details, subject) = match self.cache.tokens.get(&token.id) {
             Some(known) => known,
             None => match view::token_details(self.view, token.id)? {
                 Some(details) => {
-                    let subject = subject_of(token, &details);
-                    self.derived.tokens.put(token.id, (Arc::new(details), subject))
+                    let subject = token_subject(token, &details);
+                    self.cache.tokens.put(token.id, (Arc::new(details), subject))
                 }
-                None => return Ok(before_bindings(token)),
+                None => return Ok(legacy_token_caller(token)),
             },
         };
         self.check_source(&details.source)?;
@@ -96,7 +106,9 @@ impl Authenticating<'_> {
             None => (Principal::Token(token.id), token.created_at),
         };
         let parent = match details.parents.last() {
-            Some(id) => Some(Arc::new(self.of_token(&known(view::token(self.view, *id)?)?)?)),
+            Some(id) => {
+                Some(Arc::new(self.token_caller(&require_present(view::token(self.view, *id)?)?)?))
+            }
             None => None,
         };
         let (token, expires_at) = (Some((token.id, details)), token.expires_at);
@@ -104,21 +116,21 @@ impl Authenticating<'_> {
             token,
             parent,
             expires_at,
-            ..self.of_principal(principal, subject, issued_at)?
+            ..self.principal_caller(principal, subject, issued_at)?
         })
     }
 
-    pub(crate) fn of_principal(
+    pub(crate) fn principal_caller(
         &self,
         principal: Principal,
         subject: Arc<policy::Caller>,
         issued_at: Time,
-    ) -> Result<Caller, Stranger> {
+    ) -> Result<Caller, AuthenticationFailure> {
         let account = view::account(self.view, &principal)?;
         if issued_at < account.not_before {
-            return Err(Stranger::Rejected(Refused::PrincipalRevoked));
+            return Err(AuthenticationFailure::Rejected(CredentialError::PrincipalRevoked));
         }
-        let holdings = self.derived.holdings(&self.view.covered(), &principal, account)?;
+        let bound_roles = self.cache.bound_roles(&self.view.untracked(), &principal, account)?;
         Ok(Caller {
             principal,
             subject,
@@ -126,44 +138,55 @@ impl Authenticating<'_> {
             verified: None,
             parent: None,
             expires_at: None,
-            holdings,
+            bound_roles,
         })
     }
 
-    fn of_secret(&self, digest: &[u8; 32]) -> Result<Caller, Stranger> {
+    fn machine_caller(&self, digest: &[u8; 32]) -> Result<Caller, AuthenticationFailure> {
         // The secret stays out of the read set: the login command checks it again when it consumes
         // it.
-        let secret = known(view::secret_by_digest(&self.view.covered(), digest)?)?;
-        self.check_end(Some(secret.expires_at))?;
+        let secret = require_present(view::secret_by_digest(&self.view.untracked(), digest)?)?;
+        self.check_expiry(Some(secret.expires_at))?;
         self.check_source(&secret.source)?;
         self.check_machine(secret.machine)?;
         let principal = Principal::Machine(secret.machine);
         let subject = subject(&principal, ("", &[]), AuthMethod::Machine, false);
-        self.of_principal(principal, subject, secret.created_at)
+        self.principal_caller(principal, subject, secret.created_at)
     }
 
-    fn of_verified(&self, verified: Arc<Verified>) -> Result<Caller, Stranger> {
-        let Verified { identity, vouched, principal, subject, .. } = &*verified;
+    fn issuer_caller(
+        &self,
+        verified: Arc<VerifiedCredential>,
+    ) -> Result<Caller, AuthenticationFailure> {
+        let VerifiedCredential { identity, vouched, principal, subject, .. } = &*verified;
         require(identity.valid_from <= self.view.now)?;
-        self.check_end(Some(identity.valid_until))?;
+        self.check_expiry(Some(identity.valid_until))?;
         for digest in &vouched.digests {
-            if view::refused(self.view, digest)?.is_some_and(|it| it.until > self.view.now) {
-                return Err(Stranger::Rejected(Refused::Revoked));
+            if view::denied_credential(self.view, digest)?
+                .is_some_and(|it| it.until > self.view.now)
+            {
+                return Err(AuthenticationFailure::Rejected(CredentialError::Revoked));
             }
         }
         let (_, body) = self.issuer(&vouched.issuer)?;
         if let Some(fetching) = body.config.fetching() {
-            let fetched = view::keys_fetched(self.view, &vouched.issuer)?.succeeded_at;
+            let fetched = view::jwks_fetch_status(self.view, &vouched.issuer)?.succeeded_at;
             let end = fetched.map_or(Time(0), |at| at.plus(fetching.stale_for));
-            self.check_end(Some(end)).or(Err(Stranger::Rejected(Refused::StaleKeys)))?;
+            self.check_expiry(Some(end))
+                .or(Err(AuthenticationFailure::Rejected(CredentialError::StaleKeys)))?;
         }
-        let caller = self.of_principal(principal.clone(), subject.clone(), identity.issued_at)?;
+        let caller =
+            self.principal_caller(principal.clone(), subject.clone(), identity.issued_at)?;
         Ok(Caller { expires_at: Some(identity.valid_until), verified: Some(verified), ..caller })
     }
 
     /// Checks that the login behind a session is still valid. Returns when its credential was
     /// issued.
-    fn check_session(&self, session: &Session, token: &Token) -> Result<Time, Stranger> {
+    fn check_session(
+        &self,
+        session: &Session,
+        token: &Token,
+    ) -> Result<Time, AuthenticationFailure> {
         if let Principal::Machine(id) = session.principal {
             self.check_machine(id)?;
         }
@@ -173,86 +196,88 @@ impl Authenticating<'_> {
         let is_in_force = |key| body.keys.iter().any(|it| identity::fingerprint(it) == key);
         require(vouched.key.is_none_or(is_in_force))?;
         for digest in &vouched.digests {
-            let refused = view::refused(self.view, digest)?;
+            let refused = view::denied_credential(self.view, digest)?;
             require(refused.is_none_or(|it| it.until <= token.created_at))?;
         }
         Ok(vouched.issued_at.min(token.created_at))
     }
 
-    fn check_machine(&self, id: MachineId) -> Result<(), Stranger> {
-        self.check_source(&known(view::machine(self.view, id)?)?.source)
+    fn check_machine(&self, id: MachineId) -> Result<(), AuthenticationFailure> {
+        self.check_source(&require_present(view::machine(self.view, id)?)?.source)
     }
 
-    fn check_end(&self, end: Option<Time>) -> Result<(), Stranger> {
-        self.view.holds_until(end);
+    fn check_expiry(&self, end: Option<Time>) -> Result<(), AuthenticationFailure> {
+        self.view.expire_at(end);
         require(end.is_none_or(|end| end > self.view.now))
     }
 
-    fn check_source(&self, networks: &[Network]) -> Result<(), Stranger> {
-        let Source::At(source) = self.source else { return Ok(()) };
+    fn check_source(&self, networks: &[Network]) -> Result<(), AuthenticationFailure> {
+        let SourceCheck::At(source) = self.source else { return Ok(()) };
         let is_in = |network: &Network| source.is_some_and(|source| network.contains(source));
         require(networks.is_empty() || networks.iter().any(is_in))
     }
 
-    fn issuer(&self, name: &Name) -> Result<(Issuer, Arc<IssuerBody>), Stranger> {
-        let issuer = known(view::issuer(self.view, name)?)?;
-        let body = self.derived.issuer(&self.view.covered(), &issuer)?;
+    fn issuer(&self, name: &Name) -> Result<(Issuer, Arc<IssuerBody>), AuthenticationFailure> {
+        let issuer = require_present(view::issuer(self.view, name)?)?;
+        let body = self.cache.issuer(&self.view.untracked(), &issuer)?;
         Ok((issuer, body))
     }
 
-    fn remembered(
+    fn verify_cached(
         &self,
         digest: [u8; 32],
-        verify: impl FnOnce() -> Result<Verified, Stranger>,
-    ) -> Result<Arc<Verified>, Stranger> {
-        if let Some(known) = self.derived.credentials.get(&digest) {
-            let issuer = view::issuer(&self.view.covered(), &known.vouched.issuer)?;
+        verify: impl FnOnce() -> Result<VerifiedCredential, AuthenticationFailure>,
+    ) -> Result<Arc<VerifiedCredential>, AuthenticationFailure> {
+        if let Some(known) = self.cache.credentials.get(&digest) {
+            let issuer = view::issuer(&self.view.untracked(), &known.vouched.issuer)?;
             if issuer.is_some_and(|issuer| issuer.revision == known.revision) {
                 return Ok(known);
             }
         }
-        Ok(self.derived.credentials.put(digest, Arc::new(verify()?)))
+        Ok(self.cache.credentials.put(digest, Arc::new(verify()?)))
     }
 
-    fn jwt(&self, text: &[u8]) -> Result<Verified, Stranger> {
-        let jwt = Jwt::parse(text).map_err(|why| refused(None, why))?;
+    fn jwt(&self, text: &[u8]) -> Result<VerifiedCredential, AuthenticationFailure> {
+        let jwt = Jwt::parse(text).map_err(|why| log_rejection(None, why))?;
         let check = |body: &IssuerBody| {
             body.config.jwts().filter(|it| !it.review && it.rules.url == jwt.issuer())?;
             verify_jwt(&jwt, body, self.view.now)
         };
-        self.vouched(&check, &|| digests(text, jwt.twin().as_deref()))
+        self.verify_with_issuers(&check, &|| digests(text, jwt.malleated().as_deref()))
     }
 
-    fn certificate(&self, chain: &[Vec<u8>]) -> Result<Verified, Stranger> {
-        known(chain.first())?;
+    fn certificate(&self, chain: &[Vec<u8>]) -> Result<VerifiedCredential, AuthenticationFailure> {
+        require_present(chain.first())?;
         let check = |IssuerBody { config, .. }: &IssuerBody| {
-            let Vouches::Certificates(rules) = &config.vouches else { return None };
+            let CredentialRules::Certificates(rules) = &config.vouches else { return None };
             let checked = identity::verify_chain(chain, rules, &config.patterns, self.view.now);
             Some(checked.map(|identity| (identity, None)))
         };
         // Hash the whole chain, so that revoking an intermediate also revokes the certificates it
         // issued.
-        let of_one = |der: &Vec<u8>| digests(der, identity::certificate_twin(der).as_deref());
-        self.vouched(&check, &|| chain.iter().flat_map(of_one).collect())
+        let of_one = |der: &Vec<u8>| digests(der, identity::malleated_certificate(der).as_deref());
+        self.verify_with_issuers(&check, &|| chain.iter().flat_map(of_one).collect())
     }
 
     /// Tries the issuers in name order until one verifies the credential. `check` returns `None`
     /// for issuers that do not apply.
-    fn vouched(
+    fn verify_with_issuers(
         &self,
-        check: &dyn Fn(&IssuerBody) -> Option<Checked>,
+        check: &dyn Fn(&IssuerBody) -> Option<VerificationResult>,
         digests: &dyn Fn() -> Vec<[u8; 32]>,
-    ) -> Result<Verified, Stranger> {
-        let (records, mut failure) = (self.view.covered(), Stranger::Unknown);
+    ) -> Result<VerifiedCredential, AuthenticationFailure> {
+        let (records, mut failure) = (self.view.untracked(), AuthenticationFailure::Unknown);
         for issuer in view::issuers(&records)? {
-            let body = self.derived.issuer(&records, &issuer)?;
+            let body = self.cache.issuer(&records, &issuer)?;
             match check(&body) {
                 None => {}
-                Some(Ok(checked)) => return Ok(verified(&issuer, &body, checked, digests())),
+                Some(Ok(checked)) => {
+                    return Ok(verified_credential(&issuer, &body, checked, digests()));
+                }
                 Some(Err(why)) => {
-                    refused(Some(&issuer.name), why);
-                    if why == Refused::UnknownKey && body.config.fetching().is_some() {
-                        failure = Stranger::KeyOf(issuer.name);
+                    log_rejection(Some(&issuer.name), why);
+                    if why == CredentialError::UnknownKey && body.config.fetching().is_some() {
+                        failure = AuthenticationFailure::UnknownSigningKey(issuer.name);
                     }
                 }
             }
@@ -266,7 +291,7 @@ pub fn verify_jwt(
     jwt: &Jwt<'_>,
     IssuerBody { config, keys }: &IssuerBody,
     now: Time,
-) -> Option<Checked> {
+) -> Option<VerificationResult> {
     let checked = jwt.verify(&config.jwts()?.rules, config.options(), keys, &config.patterns, now);
     Some(checked.and_then(|(mut identity, key)| {
         if config.kind == IssuerKind::Kubernetes {
@@ -276,30 +301,38 @@ pub fn verify_jwt(
     }))
 }
 
-fn verified(
+fn verified_credential(
     issuer: &Issuer,
     IssuerBody { config, .. }: &IssuerBody,
     (identity, key): (Identity, Option<[u8; 16]>),
     digests: Vec<[u8; 32]>,
-) -> Verified {
+) -> VerifiedCredential {
     let Issuer { revision, name, kind, configured } = issuer.clone();
     let principal = match config.subject_type {
         SubjectType::User => Principal::User(name.clone(), identity.subject.clone()),
         SubjectType::Service => Principal::Service(name.clone(), identity.subject.clone()),
     };
-    let subject = subject(&principal, ("", &identity.groups), method_of(kind), identity.mfa);
-    let vouched = Vouched { issuer: name, configured, key, digests, issued_at: identity.issued_at };
-    Verified { identity, vouched, principal, subject, revision, is_sighted: false.into() }
+    let subject = subject(&principal, ("", &identity.groups), auth_method(kind), identity.mfa);
+    let vouched =
+        SessionOrigin { issuer: name, configured, key, digests, issued_at: identity.issued_at };
+    VerifiedCredential {
+        identity,
+        vouched,
+        principal,
+        subject,
+        revision,
+        groups_recorded: false.into(),
+    }
 }
 
-pub(crate) fn method_of(kind: IssuerKind) -> AuthMethod {
+pub(crate) fn auth_method(kind: IssuerKind) -> AuthMethod {
     match kind {
         IssuerKind::Jwt | IssuerKind::Kubernetes => AuthMethod::Jwt,
         IssuerKind::Certificate => AuthMethod::Certificate,
     }
 }
 
-fn subject_of(token: &Token, details: &TokenDetails) -> Arc<policy::Caller> {
+fn token_subject(token: &Token, details: &TokenDetails) -> Arc<policy::Caller> {
     match &details.session {
         Some(it) => subject(&it.principal, ("", &it.groups), it.method, it.mfa),
         None => subject(&Principal::Token(token.id), (&token.name, &[]), AuthMethod::Token, false),
@@ -308,31 +341,31 @@ fn subject_of(token: &Token, details: &TokenDetails) -> Arc<policy::Caller> {
 
 /// The caller for a token that predates role bindings. It gets the roles that the upgrade will bind
 /// to it.
-fn before_bindings(token: &Token) -> Caller {
+fn legacy_token_caller(token: &Token) -> Caller {
     let details = TokenDetails::default();
-    let held = token.first_bindings().into_iter().map(|(scope, role, _)| (scope, role));
+    let roles = token.legacy_bindings().into_iter().map(|(scope, role, _)| (scope, role));
     Caller {
         principal: Principal::Token(token.id),
-        subject: subject_of(token, &details),
+        subject: token_subject(token, &details),
         token: Some((token.id, Arc::new(details))),
         verified: None,
         parent: None,
         expires_at: token.expires_at,
-        holdings: Arc::new(held.collect()),
+        bound_roles: Arc::new(roles.collect()),
     }
 }
 
 /// Logs why a credential was rejected, at debug level so that unauthenticated clients cannot flood
 /// the log.
-fn refused(issuer: Option<&Name>, why: Refused) -> Stranger {
+fn log_rejection(issuer: Option<&Name>, why: CredentialError) -> AuthenticationFailure {
     tracing::debug!(issuer = issuer.map(Name::as_str), %why, "rejected a credential");
-    Stranger::Unknown
+    AuthenticationFailure::Unknown
 }
 
-fn known<T>(found: Option<T>) -> Result<T, Stranger> {
-    found.ok_or(Stranger::Unknown)
+fn require_present<T>(found: Option<T>) -> Result<T, AuthenticationFailure> {
+    found.ok_or(AuthenticationFailure::Unknown)
 }
 
-fn require(holds: bool) -> Result<(), Stranger> {
-    known(holds.then_some(()))
+fn require(holds: bool) -> Result<(), AuthenticationFailure> {
+    require_present(holds.then_some(()))
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use identity::Identity;
-use model::{Principal, TokenDetails, Vouched};
+use model::{Principal, SessionOrigin, TokenDetails};
 use model_types::{AuthMethod, Namespace, Revision, Roles, Scope, Time, TokenId, TokenRole};
-use policy::Kind;
+use policy::PrincipalKind;
 
 /// The authenticated sender of a request.
 #[derive(Clone, Debug)]
@@ -18,30 +18,30 @@ pub struct Caller {
     /// The API token or session token that the caller presented.
     pub token: Option<(TokenId, Arc<TokenDetails>)>,
     /// The JWT or client certificate that the caller presented.
-    pub verified: Option<Arc<Verified>>,
+    pub verified: Option<Arc<VerifiedCredential>>,
     /// The parent of a child token. A request is allowed only if the parent is allowed too.
     pub parent: Option<Arc<Caller>>,
     /// When the caller's credential expires.
     pub expires_at: Option<Time>,
-    pub(crate) holdings: Arc<Holdings>,
+    pub(crate) bound_roles: Arc<DirectRoles>,
 }
 
 /// A JWT or client certificate that was verified against a configured issuer.
 #[derive(Debug)]
-pub struct Verified {
+pub struct VerifiedCredential {
     pub identity: Identity,
-    pub vouched: Vouched,
+    pub vouched: SessionOrigin,
     pub(crate) principal: Principal,
     pub(crate) subject: Arc<policy::Caller>,
     /// The issuer's revision when the signature was checked. A newer revision invalidates this
     /// result.
     pub(crate) revision: Revision,
-    pub(crate) is_sighted: AtomicBool,
+    pub(crate) groups_recorded: AtomicBool,
 }
 
 /// The roles bound directly to one principal, by scope.
 #[derive(Debug, Default)]
-pub(crate) struct Holdings {
+pub(crate) struct DirectRoles {
     cluster: Roles,
     namespaces: BTreeMap<Namespace, Roles>,
 }
@@ -49,9 +49,9 @@ pub(crate) struct Holdings {
 impl Caller {
     /// The roles bound directly to the caller, not through groups: first cluster-wide, then in
     /// `namespace`.
-    pub(crate) fn held(&self, namespace: Option<&Namespace>) -> [Roles; 2] {
-        let there = namespace.and_then(|it| self.holdings.namespaces.get(it));
-        [self.holdings.cluster, there.copied().unwrap_or_default()]
+    pub(crate) fn direct_roles(&self, namespace: Option<&Namespace>) -> [Roles; 2] {
+        let there = namespace.and_then(|it| self.bound_roles.namespaces.get(it));
+        [self.bound_roles.cluster, there.copied().unwrap_or_default()]
     }
 
     pub fn details(&self) -> Option<&TokenDetails> {
@@ -59,12 +59,12 @@ impl Caller {
     }
 
     /// Iterates over this caller and its chain of parent tokens.
-    pub fn line(&self) -> impl Iterator<Item = &Self> {
+    pub fn with_ancestors(&self) -> impl Iterator<Item = &Self> {
         std::iter::successors(Some(self), |caller| caller.parent.as_deref())
     }
 
     /// The caller's session id and MFA status, as extra fields for audit records.
-    pub(crate) fn recorded(&self) -> Vec<(String, String)> {
+    pub(crate) fn audit_details(&self) -> Vec<(String, String)> {
         let session = self.token.as_ref().filter(|(_, details)| details.session.is_some());
         let session = session.map(|(id, _)| ("session".to_owned(), id.to_string()));
         let mfa = self.subject.mfa().then(|| ("mfa".to_owned(), "true".to_owned()));
@@ -72,23 +72,23 @@ impl Caller {
     }
 }
 
-impl FromIterator<(Scope, TokenRole)> for Holdings {
+impl FromIterator<(Scope, TokenRole)> for DirectRoles {
     fn from_iter<I: IntoIterator<Item = (Scope, TokenRole)>>(bindings: I) -> Self {
-        let mut holdings = Self::default();
+        let mut bound_roles = Self::default();
         for (scope, role) in bindings {
-            let held = match scope {
-                Scope::Cluster => &mut holdings.cluster,
-                Scope::Namespace(name) => holdings.namespaces.entry(name).or_default(),
+            let roles = match scope {
+                Scope::Cluster => &mut bound_roles.cluster,
+                Scope::Namespace(name) => bound_roles.namespaces.entry(name).or_default(),
                 Scope::Key(..) => continue,
             };
-            *held = *held | Roles::from_iter([role]);
+            *roles = *roles | Roles::from_iter([role]);
         }
-        holdings
+        bound_roles
     }
 }
 
 /// The reserved issuer name under which machine identities appear in policies.
-pub const MACHINES: &str = "machine";
+pub const MACHINE_ISSUER: &str = "machine";
 
 /// Converts a principal to its form in Cedar policies. Pass `groups` without their issuer prefix.
 pub(crate) fn subject(
@@ -98,11 +98,13 @@ pub(crate) fn subject(
     mfa: bool,
 ) -> Arc<policy::Caller> {
     let (kind, id) = match principal {
-        Principal::Token(id) => (Kind::Token, id.to_string()),
-        Principal::User(issuer, subject) => (Kind::User, format!("{issuer}/{subject}")),
-        Principal::Service(issuer, subject) => (Kind::Service, format!("{issuer}/{subject}")),
-        Principal::Machine(id) => (Kind::Service, format!("{MACHINES}/{id}")),
-        Principal::Cluster | Principal::Recorded(_) => (Kind::Token, String::new()),
+        Principal::Token(id) => (PrincipalKind::Token, id.to_string()),
+        Principal::User(issuer, subject) => (PrincipalKind::User, format!("{issuer}/{subject}")),
+        Principal::Service(issuer, subject) => {
+            (PrincipalKind::Service, format!("{issuer}/{subject}"))
+        }
+        Principal::Machine(id) => (PrincipalKind::Service, format!("{MACHINE_ISSUER}/{id}")),
+        Principal::Cluster | Principal::Unrecognized(_) => (PrincipalKind::Token, String::new()),
     };
     let issued = |issuer| groups.iter().map(move |group| format!("{issuer}/{group}"));
     let groups = principal.issuer().into_iter().flat_map(issued).collect();
@@ -110,12 +112,12 @@ pub(crate) fn subject(
 }
 
 /// Converts a Cedar entity kind and id back to a principal.
-pub fn principal_of(kind: Kind, id: &str) -> Option<Principal> {
-    let machine = id.strip_prefix(MACHINES).and_then(|rest| rest.strip_prefix('/'));
+pub fn parse_policy_principal(kind: PrincipalKind, id: &str) -> Option<Principal> {
+    let machine = id.strip_prefix(MACHINE_ISSUER).and_then(|rest| rest.strip_prefix('/'));
     Principal::parse(&match (kind, machine) {
-        (Kind::Token, _) => format!("token:{id}"),
-        (Kind::User, _) => format!("user:{id}"),
-        (Kind::Service, Some(id)) => format!("machine:{id}"),
-        (Kind::Service, None) => format!("service:{id}"),
+        (PrincipalKind::Token, _) => format!("token:{id}"),
+        (PrincipalKind::User, _) => format!("user:{id}"),
+        (PrincipalKind::Service, Some(id)) => format!("machine:{id}"),
+        (PrincipalKind::Service, None) => format!("service:{id}"),
     })
 }

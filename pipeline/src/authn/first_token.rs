@@ -9,13 +9,13 @@ use model::{Principal, Records, view};
 use tokio::sync::Notify;
 
 #[derive(Debug, Default)]
-pub(crate) struct FirstToken {
+pub(crate) struct FirstTokenWatcher {
     /// The initial token was already used or never existed, so callers need no further checks.
     settled: AtomicBool,
     used: Notify,
 }
 
-impl FirstToken {
+impl FirstTokenWatcher {
     /// Whether the initial token was already used or never existed.
     pub(crate) fn is_settled(&self) -> bool {
         self.settled.load(Ordering::Relaxed)
@@ -23,7 +23,7 @@ impl FirstToken {
 
     /// On the leader, signals the cluster service if `principal` is the still unused initial token.
     pub(crate) fn notice(&self, records: &impl Records, principal: &Principal) {
-        match view::founding(records) {
+        match view::bootstrap_record(records) {
             Ok(Some(founding)) if !founding.used => {
                 if *principal == Principal::Token(founding.first_token) {
                     self.used.notify_one();

@@ -7,11 +7,11 @@ use model_types::TokenId;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use crate::{NoEntropy, Seams};
+use crate::{EntropyError, Environment};
 
 /// The text of a new token, its id and the digest that the state keeps.
 #[derive(Debug)]
-pub struct Minted {
+pub struct MintedToken {
     pub id: TokenId,
     pub text: Zeroizing<String>,
     pub digest: [u8; 32],
@@ -19,10 +19,14 @@ pub struct Minted {
 
 /// Makes a token's text: a prefix that secret scanners can look for, the id, 256 random bits, and
 /// `tail`.
-pub fn mint(seams: &Seams, prefix: &str, tail: &str) -> Result<Minted, NoEntropy> {
-    let id = TokenId(seams.id()?);
-    let secret = Zeroizing::new(URL_SAFE_NO_PAD.encode(seams.secret()?.as_slice()));
+pub fn mint(
+    environment: &Environment,
+    prefix: &str,
+    tail: &str,
+) -> Result<MintedToken, EntropyError> {
+    let id = TokenId(environment.random_id()?);
+    let secret = Zeroizing::new(URL_SAFE_NO_PAD.encode(environment.random_secret()?.as_slice()));
     let text = Zeroizing::new(format!("{prefix}.{id}.{}{tail}", secret.as_str()));
     let digest = Sha256::digest(text.as_bytes()).into();
-    Ok(Minted { id, text, digest })
+    Ok(MintedToken { id, text, digest })
 }

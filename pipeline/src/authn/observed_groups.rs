@@ -10,24 +10,24 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use model::Principal;
 
-use crate::authn::caller::Verified;
+use crate::authn::caller::VerifiedCredential;
 
 const WAITING_MAX: usize = 10_000;
 
 /// The most recently seen groups of each principal, waiting to be stored.
 #[derive(Debug, Default)]
-pub struct Sightings(Mutex<BTreeMap<Principal, Vec<String>>>);
+pub struct ObservedGroups(Mutex<BTreeMap<Principal, Vec<String>>>);
 
-impl Sightings {
+impl ObservedGroups {
     /// Remembers a credential's groups, once per credential and only on the leader.
-    pub(crate) fn note(&self, verified: &Verified, leads: impl FnOnce() -> bool) {
-        if verified.is_sighted.load(Relaxed) || !leads() {
+    pub(crate) fn observe(&self, verified: &VerifiedCredential, leads: impl FnOnce() -> bool) {
+        if verified.groups_recorded.load(Relaxed) || !leads() {
             return;
         }
         let mut waiting = self.waiting();
         if waiting.len() < WAITING_MAX {
             waiting.insert(verified.principal.clone(), verified.identity.groups.clone());
-            verified.is_sighted.store(true, Relaxed);
+            verified.groups_recorded.store(true, Relaxed);
         }
     }
 

@@ -3,7 +3,7 @@
 use model_types::{ClusterId, Time};
 use serde::{Deserialize, Serialize};
 use trust::signature::SETTINGS;
-use trust::{Loosening, Pinned, SettingsStatement, attribute};
+use trust::{SafeguardOverride, SettingsStatement, TrustRoot, identify_signers};
 
 use crate::Error;
 
@@ -11,30 +11,34 @@ use crate::Error;
 /// concatenated.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct Consent {
+pub struct OperatorConsent {
     pub statement: Vec<u8>,
     pub signatures: Vec<u8>,
 }
 
-impl Consent {
+impl OperatorConsent {
     /// Checks that enough operators signed exactly the changes in `loosens` for this cluster, and
     /// that their statement has not expired. Succeeds if `loosens` is empty.
     pub fn check(
         consent: Option<&Self>,
-        loosens: &[Loosening],
-        pinned: &Pinned,
+        loosens: &[SafeguardOverride],
+        pinned: &TrustRoot,
         cluster: ClusterId,
         now: Time,
     ) -> Result<(), Error> {
         let settings = "cluster settings";
         let (what, command) = match loosens.first() {
             None => return Ok(()),
-            Some(Loosening::AuditRetention(_)) => ("a shorter `audit.retention` needs", settings),
-            Some(Loosening::Prune { .. }) => {
+            Some(SafeguardOverride::AuditRetention(_)) => {
+                ("a shorter `audit.retention` needs", settings)
+            }
+            Some(SafeguardOverride::Prune { .. }) => {
                 ("pruning audit leaves younger than 90 days needs", "audit prune")
             }
-            Some(Loosening::Minting(_)) => ("changing `minting` needs", settings),
-            Some(Loosening::RecoverAccess { .. }) => ("recovering access needs", "recover-access"),
+            Some(SafeguardOverride::Minting(_)) => ("changing `minting` needs", settings),
+            Some(SafeguardOverride::RecoverAccess { .. }) => {
+                ("recovering access needs", "recover-access")
+            }
             Some(_) => ("`min_destruction_after` below 24h and `development` need", settings),
         };
         let refused = |why: &str| {
@@ -45,14 +49,14 @@ impl Consent {
         };
         let unsigned = || refused(&format!("sign with `strongroom {command} --operator-key FILE`"));
         let Self { statement, signatures } = consent.ok_or_else(unsigned)?;
-        let signatures = attribute(&pinned.operators.keys, SETTINGS, statement, signatures);
+        let signatures = identify_signers(&pinned.operators.keys, SETTINGS, statement, signatures);
         let signed = pinned
             .verify_settings(statement, &signatures)
             .map_err(|why| refused(&why.to_string()))?;
         if signed.cluster != cluster || signed.allows != loosens {
             return Err(refused("the statement is about another change or another cluster"));
         }
-        if !(now..=now.plus(SettingsStatement::VALID_MAX)).contains(&signed.expires_at) {
+        if !(now..=now.plus(SettingsStatement::VALIDITY_MAX)).contains(&signed.expires_at) {
             return Err(refused("the statement must expire within the next 24 hours"));
         }
         Ok(())

@@ -4,10 +4,10 @@
 //! permit to change keys can commit a key change:
 //!
 //! ```
-//! # use pipeline::{ChangeKeys, Error, Invocation, CallerRequests, Permit};
+//! # use pipeline::{ChangeKeys, Error, RequestContext, CallerRequests, Permit};
 //! async fn disable(
 //!     requests: &CallerRequests,
-//!     invocation: &mut Invocation,
+//!     invocation: &mut RequestContext,
 //!     permit: Permit<ChangeKeys>,
 //!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
@@ -18,10 +18,10 @@
 //! A permit to read keys cannot:
 //!
 //! ```compile_fail,E0277
-//! # use pipeline::{Error, Invocation, CallerRequests, Permit, ReadKeys};
+//! # use pipeline::{Error, RequestContext, CallerRequests, Permit, ReadKeys};
 //! async fn disable(
 //!     requests: &CallerRequests,
-//!     invocation: &mut Invocation,
+//!     invocation: &mut RequestContext,
 //!     permit: Permit<ReadKeys>,
 //!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
@@ -32,10 +32,10 @@
 //! Neither can a permit to manage the cluster:
 //!
 //! ```compile_fail,E0277
-//! # use pipeline::{ChangeCluster, Error, Invocation, CallerRequests, Permit};
+//! # use pipeline::{ChangeCluster, Error, RequestContext, CallerRequests, Permit};
 //! async fn disable(
 //!     requests: &CallerRequests,
-//!     invocation: &mut Invocation,
+//!     invocation: &mut RequestContext,
 //!     permit: Permit<ChangeCluster>,
 //!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
@@ -47,8 +47,8 @@
 //! until its audit record is committed:
 //!
 //! ```compile_fail,E0277
-//! # use pipeline::{Error, Invocation, CallerRequests, Permit, UseKeys};
-//! async fn unrecorded(requests: &CallerRequests, invocation: &mut Invocation) -> Result<Permit<UseKeys>, Error> {
+//! # use pipeline::{Error, RequestContext, CallerRequests, Permit, UseKeys};
+//! async fn unrecorded(requests: &CallerRequests, invocation: &mut RequestContext) -> Result<Permit<UseKeys>, Error> {
 //!     requests.authorize::<UseKeys>(invocation).await
 //! }
 //! ```
@@ -56,10 +56,10 @@
 //! A permit can be used only once:
 //!
 //! ```compile_fail,E0382
-//! # use pipeline::{ChangeKeys, Error, Invocation, CallerRequests, Permit};
+//! # use pipeline::{ChangeKeys, Error, RequestContext, CallerRequests, Permit};
 //! async fn disable_twice(
 //!     requests: &CallerRequests,
-//!     invocation: &mut Invocation,
+//!     invocation: &mut RequestContext,
 //!     permit: Permit<ChangeKeys>,
 //!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
@@ -71,11 +71,11 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use model::Basis;
+use model::ReadSet;
 use model_types::Scope;
 
 use crate::authn::caller::Caller;
-use crate::authz::permit_kinds::Verb;
+use crate::authz::permit_kinds::PermitKind;
 
 /// Proof that a caller may perform actions of kind `V` on a resource. Committing a change or
 /// unwrapping keys consumes the permit.
@@ -86,19 +86,19 @@ pub struct Permit<V> {
     pub(crate) scope: Scope,
     /// For a change, the read set that the state machine validates. A cryptographic operation puts
     /// its read set in its audit record instead.
-    pub(crate) basis: Option<Box<Basis>>,
+    pub(crate) read_set: Option<Box<ReadSet>>,
     /// If the decision skipped the read barrier, the Raft term in which the change must commit.
     /// Only a commit in that term proves that this node was the leader and its state was current.
     pub(crate) term: Option<u64>,
-    verb: PhantomData<V>,
+    kind: PhantomData<V>,
 }
 
-impl<V: Verb> Permit<V> {
-    pub(crate) fn new(caller: Arc<Caller>, scope: Scope, basis: Option<Box<Basis>>) -> Self {
-        Self { caller, scope, basis, term: None, verb: PhantomData }
+impl<V: PermitKind> Permit<V> {
+    pub(crate) fn new(caller: Arc<Caller>, scope: Scope, read_set: Option<Box<ReadSet>>) -> Self {
+        Self { caller, scope, read_set, term: None, kind: PhantomData }
     }
 
-    pub(crate) fn only_in(self, term: u64) -> Self {
+    pub(crate) fn restrict_to_term(self, term: u64) -> Self {
         Self { term: Some(term), ..self }
     }
 

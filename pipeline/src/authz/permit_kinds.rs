@@ -7,7 +7,7 @@ mod sealed {
 }
 
 /// A marker type for a kind of permit. The trait is sealed, so this file lists all kinds.
-pub trait Verb: sealed::Sealed {
+pub trait PermitKind: sealed::Sealed {
     /// The permission groups for which this kind of permit is issued.
     const GROUPS: &'static [RightGroup];
     /// Whether this kind of permit can commit a change.
@@ -29,7 +29,7 @@ macro_rules! verbs {
 
             impl sealed::Sealed for $verb {}
 
-            impl Verb for $verb {
+            impl PermitKind for $verb {
                 const GROUPS: &'static [RightGroup] = &[$(RightGroup::$group),*];
                 const CHANGES: bool = $changes;
             }
@@ -39,7 +39,7 @@ macro_rules! verbs {
 
 verbs! {
     /// Proves only that the caller is authenticated.
-    BeKnown, changes = false: ;
+    AuthenticatedOnly, changes = false: ;
     ReadKeys, changes = false: ReadKeys;
     ChangeKeys, changes = true: ManageKeys | RevokeKeys;
     /// Allows unwrapping keys and running cryptographic operations with them.
@@ -62,29 +62,29 @@ verbs! {
 }
 
 /// The kinds of permits that allow unwrapping key material.
-pub trait Unwraps: Verb {}
+pub trait UnwrapsKeys: PermitKind {}
 
-impl Unwraps for UseKeys {}
-impl Unwraps for ExportKeys {}
+impl UnwrapsKeys for UseKeys {}
+impl UnwrapsKeys for ExportKeys {}
 
 /// The kinds of permits that a service can request directly. Permits for cryptographic operations
 /// come only from `CryptoOperations::perform`.
-pub trait Direct: Verb {}
+pub trait DirectPermitKind: PermitKind {}
 
-impl Direct for BeKnown {}
-impl Direct for ReadKeys {}
-impl Direct for ChangeKeys {}
-impl Direct for ReadAccess {}
-impl Direct for ChangeAccess {}
-impl Direct for ReadCluster {}
-impl Direct for ReadEscrow {}
-impl Direct for ChangeCluster {}
-impl Direct for MakeBackup {}
-impl Direct for ReadAudit {}
-impl Direct for ReadSinks {}
+impl DirectPermitKind for AuthenticatedOnly {}
+impl DirectPermitKind for ReadKeys {}
+impl DirectPermitKind for ChangeKeys {}
+impl DirectPermitKind for ReadAccess {}
+impl DirectPermitKind for ChangeAccess {}
+impl DirectPermitKind for ReadCluster {}
+impl DirectPermitKind for ReadEscrow {}
+impl DirectPermitKind for ChangeCluster {}
+impl DirectPermitKind for MakeBackup {}
+impl DirectPermitKind for ReadAudit {}
+impl DirectPermitKind for ReadSinks {}
 
 /// Implemented by the kinds of permits that can commit the changes in `Group`.
-pub trait Permits<Group>: Verb {}
+pub trait Permits<Group>: PermitKind {}
 
 macro_rules! permits {
     ($($verb:ident: $($group:ident)|+;)*) => {

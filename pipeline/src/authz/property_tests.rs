@@ -13,11 +13,13 @@ use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use tokio::time::Instant;
 
-use self::world::{LIFE, MACHINE, SECRET, Who, World, issuer_key, name, namespace, target};
-use crate::authn::authenticator::{Authenticating, Source};
-use crate::authz::tracking_view::{Noted, Noting};
-use crate::cache::Derived;
-use crate::{Invocation, Sight};
+use self::world::{
+    CREDENTIAL_TTL, CallerKind, MACHINE, SECRET, World, issuer_key, name, namespace, target,
+};
+use crate::authn::authenticator::{Authenticator, SourceCheck};
+use crate::authz::tracking_view::{TrackingMode, TrackingView};
+use crate::cache::AuthorizationCache;
+use crate::{AuthorizationContext, RequestContext};
 
 #[derive(Clone, Copy, Debug)]
 enum Event {
@@ -25,22 +27,22 @@ enum Event {
     /// request's key, another namespace or another key.
     Policy(usize),
     GroupBinding(&'static str),
-    Binding(Who),
-    Unbinding(Who),
+    Binding(CallerKind),
+    Unbinding(CallerKind),
     Freeze(&'static str),
     Relabel(&'static str),
     PolicyOnly(&'static str),
     Disable(&'static str),
-    RevokeToken(Who),
-    RevokePrincipal(Who),
-    RefuseCredential(Who),
+    RevokeToken(CallerKind),
+    RevokePrincipal(CallerKind),
+    RefuseCredential(CallerKind),
     RevokeMachine,
     RevokeSecret,
     IssuerKeys {
         are_new: bool,
     },
     DeleteIssuer,
-    Renew(Who),
+    Renew(CallerKind),
     Time {
         is_over: bool,
     },
@@ -48,8 +50,8 @@ enum Event {
 
 /// The request whose authorization decision is under test.
 #[derive(Clone, Copy, Debug)]
-struct Asked {
-    who: Who,
+struct TestRequest {
+    who: CallerKind,
     is_use: bool,
     has_policies: bool,
 }
@@ -75,13 +77,13 @@ impl Event {
             Self::RefuseCredential,
             Self::Renew,
         ];
-        all.extend(of_callers.iter().flat_map(|event| Who::ALL.map(event)));
+        all.extend(of_callers.iter().flat_map(|event| CallerKind::ALL.map(event)));
         all
     }
 
-    fn bears_on(self, Asked { who, is_use, has_policies }: Asked) -> bool {
-        let is_in_line = |it| it == who || (it, who) == (Who::Token, Who::Child);
-        let has_issuer = matches!(who, Who::Session | Who::Vouched);
+    fn affects(self, TestRequest { who, is_use, has_policies }: TestRequest) -> bool {
+        let is_in_line = |it| it == who || (it, who) == (CallerKind::Token, CallerKind::Child);
+        let has_issuer = matches!(who, CallerKind::Session | CallerKind::External);
         match self {
             Self::Policy(scope) => scope < 3,
             Self::GroupBinding(namespace) | Self::Freeze(namespace) => namespace == "team",
@@ -95,7 +97,7 @@ impl Event {
             Self::Relabel(key) => key == "k" && (is_use || has_policies),
             Self::Disable(key) => key == "k" && is_use,
             Self::PolicyOnly(key) => key == "k",
-            Self::RevokeMachine | Self::RevokeSecret => who == Who::Machine,
+            Self::RevokeMachine | Self::RevokeSecret => who == CallerKind::Machine,
             Self::IssuerKeys { are_new } => are_new && has_issuer,
             Self::DeleteIssuer => has_issuer,
             Self::Renew(_) => false,
@@ -104,7 +106,7 @@ impl Event {
     }
 
     /// Applies the event to the state. Returns `false` if the event is impossible or is rejected.
-    fn happen(self, world: &mut World) -> bool {
+    fn apply_to(self, world: &mut World) -> bool {
         let change = self.change(world);
         change.is_some_and(|change| world.run(Principal::Cluster, None, change).is_ok())
     }
@@ -116,15 +118,15 @@ impl Event {
         Some(match self {
             Self::Policy(scope) => policy(scope),
             Self::GroupBinding(namespace) => world.binding(
-                Holder::Group(name("idp"), label.as_str().into()),
+                RoleHolder::Group(name("idp"), label.as_str().into()),
                 TokenRole::User,
                 namespace,
             ),
             Self::Binding(who) => {
-                world.binding(Holder::Principal(who.principal()), TokenRole::Auditor, "team")
+                world.binding(RoleHolder::Principal(who.principal()), TokenRole::Auditor, "team")
             }
             Self::Unbinding(who) => {
-                let holder = Holder::Principal(who.principal());
+                let holder = RoleHolder::Principal(who.principal());
                 let Binding { scope, id, .. } =
                     view::bindings_of(&world.records, &holder).unwrap().pop()?;
                 DeleteBinding { scope, id, expected }.into()
@@ -134,10 +136,11 @@ impl Event {
             }
             Self::Relabel(key) => {
                 let labels = [(label.clone(), Some(label))].into();
-                amend(key, KeyPatch { labels, ..KeyPatch::default() }, LifePatch::default())
+                amend(key, KeyPatch { labels, ..KeyPatch::default() }, LifecyclePatch::default())
             }
             Self::PolicyOnly(key) => {
-                let life = LifePatch { policy_only: Edit::Set(true), ..LifePatch::default() };
+                let life =
+                    LifecyclePatch { policy_only: Edit::Set(true), ..LifecyclePatch::default() };
                 amend(key, KeyPatch::default(), life)
             }
             Self::Disable(key) => DisableKey { target: target(key) }.into(),
@@ -147,7 +150,8 @@ impl Event {
                     .into()
             }
             Self::RefuseCredential(who) => {
-                RefuseCredential { digest: who.digest(), until: world.now.plus(LIFE) }.into()
+                RefuseCredential { digest: who.digest(), until: world.now.plus(CREDENTIAL_TTL) }
+                    .into()
             }
             Self::RevokeMachine => {
                 RevokeMachine { namespace: namespace("team"), name: name("job"), expected }.into()
@@ -157,12 +161,15 @@ impl Event {
                 let Issuer { name, configured, .. } =
                     view::issuer(&world.records, &name("idp")).unwrap()?;
                 let (keys, by) = (are_new.then(|| vec![issuer_key(2)]), NodeId(1));
-                NoteKeys { name, configured, keys, fetch: Fetch { by, error: None } }.into()
+                NoteKeys { name, configured, keys, fetch: JwksFetchAttempt { by, error: None } }
+                    .into()
             }
             Self::DeleteIssuer => DeleteIssuer { name: name("idp"), expected }.into(),
-            Self::Renew(who) => RenewToken { id: who.token(), ttl: Span(LIFE.0 + 500) }.into(),
+            Self::Renew(who) => {
+                RenewToken { id: who.token(), ttl: Span(CREDENTIAL_TTL.0 + 500) }.into()
+            }
             Self::Time { is_over } => {
-                world.now = world.now.plus(if is_over { LIFE } else { Span(1) });
+                world.now = world.now.plus(if is_over { CREDENTIAL_TTL } else { Span(1) });
                 NoteGroups(Vec::new()).into()
             }
         })
@@ -187,14 +194,14 @@ fn policy(scope: usize) -> Change {
     .into()
 }
 
-fn invocation(world: &World, asked: Asked) -> Invocation {
+fn invocation(world: &World, case: TestRequest) -> RequestContext {
     let (progress, request_id, precondition, origin) = Default::default();
-    Invocation {
-        action: if asked.is_use { Action::Encrypt } else { Action::UpdateKey },
-        about: (&target("k").name).into(),
+    RequestContext {
+        action: if case.is_use { Action::Encrypt } else { Action::UpdateKey },
+        attributes: (&target("k").name).into(),
         attempt: 1,
         progress,
-        credential: world.credential(asked.who),
+        credential: world.credential(case.who),
         request_id,
         operation: OperationId(world.fresh_id()),
         namespace: namespace("team"),
@@ -208,46 +215,51 @@ fn invocation(world: &World, asked: Asked) -> Invocation {
 }
 
 /// Authorizes the request and returns its read set, or `None` if the request is denied.
-fn decide(world: &World, derived: &Derived, asked: Asked) -> Option<Basis> {
-    let invocation = invocation(world, asked);
-    let noted = if asked.is_use { Noted::ForUse } else { Noted::ForChange };
-    let view = &Noting::new(&world.records, noted, world.now);
-    let authenticating = Authenticating { derived, view, source: Source::At(None) };
-    let caller = Arc::new(authenticating.caller(&invocation.credential).ok()?);
-    let mut sight = Sight::new(derived, view, &invocation, caller).unwrap();
-    let look = |sight: &Sight<'_>| {
-        let key = sight.key(&target("k").name)?.expect("it is there");
-        sight.version(key.id, Version::FIRST)
+fn decide(world: &World, cache: &AuthorizationCache, case: TestRequest) -> Option<ReadSet> {
+    let request = invocation(world, case);
+    let mode = if case.is_use { TrackingMode::Operation } else { TrackingMode::Change };
+    let view = &TrackingView::new(&world.records, mode, world.now);
+    let authenticator = Authenticator { cache, view, source: SourceCheck::At(None) };
+    let caller = Arc::new(authenticator.authenticate(&request.credential).ok()?);
+    let mut authz = AuthorizationContext::new(cache, view, &request, caller).unwrap();
+    let read = |authz: &AuthorizationContext<'_>| {
+        let key = authz.key(&target("k").name)?.expect("it is there");
+        authz.version(key.id, Version::FIRST)
     };
-    sight.admit(&[], look).ok()?;
-    Some(sight.basis().unwrap())
+    authz.authorize_request(&[], read).ok()?;
+    Some(authz.take_read_set().unwrap())
 }
 
 /// Commits the request and returns whether the state machine accepted its read set.
-fn commit(world: &mut World, asked: Asked, basis: Basis, decided_at: model_types::Time) -> bool {
-    let invocation = invocation(world, asked);
-    let attribution = invocation.attribution(Vec::new());
-    if asked.is_use {
-        let one = Use {
-            operation: invocation.operation,
+fn commit(
+    world: &mut World,
+    case: TestRequest,
+    read_set: ReadSet,
+    decided_at: model_types::Time,
+) -> bool {
+    let request = invocation(world, case);
+    let attribution = request.attribution(Vec::new());
+    if case.is_use {
+        let one = AuditedOperation {
+            operation: request.operation,
             attribution,
             basis: 0,
             decided_at: Some(decided_at),
-            intent: Intent::Release,
+            intent: IntendedOutcome::Release,
             versions: Vec::new(),
             aad: None,
             again: None,
         };
-        let uses = Uses { bases: vec![basis], uses: vec![one], ..Uses::default() };
+        let uses = Uses { bases: vec![read_set], uses: vec![one], ..Uses::default() };
         let Ok(Receipt::Verdicts(verdicts)) = world.run(Principal::Cluster, None, uses.into())
         else {
             panic!("a batch is answered with verdicts")
         };
-        return verdicts.each == [Verdict::Stands];
+        return verdicts.each == [CommitVerdict::Stands];
     }
     let patch = KeyPatch { description: Some("changed".into()), ..KeyPatch::default() };
-    let (by, change) = (basis.by.clone(), UpdateKey { target: target("k"), patch });
-    let attribution = Attribution { basis: Some(Box::new(basis)), ..attribution };
+    let (by, change) = (read_set.by.clone(), UpdateKey { target: target("k"), patch });
+    let attribution = Attribution { basis: Some(Box::new(read_set)), ..attribution };
     match world.run(by, Some(attribution), change.into()) {
         Ok(_) => true,
         Err(Reject::Superseded(_) | Reject::Revoked) => false,
@@ -257,41 +269,41 @@ fn commit(world: &mut World, asked: Asked, basis: Basis, decided_at: model_types
 
 /// Runs test cases that share one authorization cache. The cache is keyed by revision, so each case
 /// must use different revisions.
-struct Rounds {
+struct CaseRunner {
     first: World,
-    derived: Derived,
+    cache: AuthorizationCache,
     superseded: u32,
     released: u32,
 }
 
-impl Rounds {
-    fn play(&mut self, asked: Asked, events: &[Event]) {
+impl CaseRunner {
+    fn run_case(&mut self, case: TestRequest, events: &[Event]) {
         let mut world = self.first.clone();
         self.first.index += 10;
-        assert!(!asked.has_policies || Event::Policy(1).happen(&mut world));
-        let basis = decide(&world, &self.derived, asked).expect("every test caller is authorized");
+        assert!(!case.has_policies || Event::Policy(1).apply_to(&mut world));
+        let read_set = decide(&world, &self.cache, case).expect("every test caller is authorized");
         let decided_at = world.now;
-        let happened: Vec<_> = events.iter().filter(|event| event.happen(&mut world)).collect();
-        let is_untouched = !happened.iter().any(|event| event.bears_on(asked));
-        let afresh = decide(&world, &Derived::default(), asked);
-        assert_eq!(decide(&world, &self.derived, asked), afresh, "{asked:?} {happened:?}");
-        let stands = commit(&mut world, asked, basis, decided_at);
-        assert_eq!(stands, is_untouched, "{asked:?} {happened:?}");
-        assert!(!stands || afresh.is_some(), "no longer permitted: {asked:?} {happened:?}");
-        *(if stands { &mut self.released } else { &mut self.superseded }) += 1;
+        let happened: Vec<_> = events.iter().filter(|event| event.apply_to(&mut world)).collect();
+        let is_untouched = !happened.iter().any(|event| event.affects(case));
+        let afresh = decide(&world, &AuthorizationCache::default(), case);
+        assert_eq!(decide(&world, &self.cache, case), afresh, "{case:?} {happened:?}");
+        let is_accepted = commit(&mut world, case, read_set, decided_at);
+        assert_eq!(is_accepted, is_untouched, "{case:?} {happened:?}");
+        assert!(!is_accepted || afresh.is_some(), "no longer permitted: {case:?} {happened:?}");
+        *(if is_accepted { &mut self.released } else { &mut self.superseded }) += 1;
     }
 }
 
 #[test]
-fn every_anchor_that_changed_supersedes_and_none_changed_releases() {
-    let (first, derived) = (World::new(), Derived::default());
-    let rounds = std::sync::Mutex::new(Rounds { first, derived, superseded: 0, released: 0 });
+fn a_decision_is_invalidated_exactly_when_its_read_set_changed() {
+    let (first, cache) = (World::new(), AuthorizationCache::default());
+    let rounds = std::sync::Mutex::new(CaseRunner { first, cache, superseded: 0, released: 0 });
     let kinds = [(true, false), (true, true), (false, false), (false, true)];
-    let of = |who| kinds.map(|(is_use, has_policies)| Asked { who, is_use, has_policies });
-    let requests = Who::ALL.map(of).concat();
+    let of = |who| kinds.map(|(is_use, has_policies)| TestRequest { who, is_use, has_policies });
+    let requests = CallerKind::ALL.map(of).concat();
     for event in Event::all() {
-        for asked in &requests {
-            rounds.lock().unwrap().play(*asked, &[event]);
+        for case in &requests {
+            rounds.lock().unwrap().run_case(*case, &[event]);
         }
     }
     let cases = std::env::var("ANCHOR_ROUNDS").map_or(500, |it| it.parse().unwrap());
@@ -302,35 +314,34 @@ fn every_anchor_that_changed_supersedes_and_none_changed_releases() {
         ..Config::default()
     };
     let events = prop::collection::vec(prop::sample::select(Event::all()), 0..5);
-    let played = TestRunner::new(config).run(
-        &(prop::sample::select(requests), events),
-        |(asked, events)| {
-            rounds.lock().unwrap().play(asked, &events);
+    let played =
+        TestRunner::new(config).run(&(prop::sample::select(requests), events), |(case, events)| {
+            rounds.lock().unwrap().run_case(case, &events);
             Ok(())
-        },
-    );
+        });
     played.unwrap();
-    let Rounds { superseded, released, .. } = rounds.into_inner().unwrap();
+    let CaseRunner { superseded, released, .. } = rounds.into_inner().unwrap();
     println!("FIGURE decisions superseded = {superseded}");
     println!("FIGURE decisions released = {released}");
 }
 
 #[test]
-fn a_key_and_a_version_are_noted_alike_by_either_way_of_reading_them() {
+fn typed_and_raw_reads_produce_the_same_read_set() {
     let world = World::new();
     let team = namespace("team");
     let id = view::key(&world.records, &team, "k").unwrap().expect("it is there").id;
-    for noted in [Noted::ForUse, Noted::ForChange, Noted::Nothing] {
+    for mode in [TrackingMode::Operation, TrackingMode::Change, TrackingMode::Off] {
         for (name, version) in [("k", Version::FIRST), ("absent", Version(9))] {
-            let [short, plain] = [(); 2].map(|()| Noting::new(&world.records, noted, world.now));
+            let [short, plain] =
+                [(); 2].map(|()| TrackingView::new(&world.records, mode, world.now));
             assert_eq!(short.key(&team, name).unwrap(), view::key(&plain, &team, name).unwrap());
             assert_eq!(
                 short.version(id, version).unwrap(),
                 view::version(&plain, id, version).unwrap()
             );
-            let anchors = short.take_anchors();
-            assert_eq!(anchors, plain.take_anchors(), "{noted:?}, {name}");
-            assert!(noted != Noted::ForUse || anchors.is_some_and(|it| it.len() == 2));
+            let entries = short.take_entries();
+            assert_eq!(entries, plain.take_entries(), "{mode:?}, {name}");
+            assert!(mode != TrackingMode::Operation || entries.is_some_and(|it| it.len() == 2));
         }
     }
 }

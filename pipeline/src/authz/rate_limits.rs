@@ -12,14 +12,14 @@ use crate::{Error, ErrorDetail};
 /// A leaky-bucket (GCRA) limiter. Each namespace has one bucket for cryptographic operations and
 /// one for changes; the value is the time, in microseconds, at which the bucket will be empty.
 #[derive(Debug, Default)]
-pub(crate) struct Rates(Mutex<HashMap<(Namespace, bool), u64>>);
+pub(crate) struct RateLimiter(Mutex<HashMap<(Namespace, bool), u64>>);
 
 const SECOND: u64 = 1_000_000;
 
-impl Rates {
+impl RateLimiter {
     /// Charges one request to the namespace's rate limit. Bursts of up to one second's quota are
     /// allowed.
-    pub(crate) fn take(
+    pub(crate) fn charge(
         &self,
         namespace: &Namespace,
         quotas: Quotas,
@@ -29,7 +29,7 @@ impl Rates {
         let is_use = right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]);
         // Requests that fix a quota or respond to an incident are exempt, so a busy tenant cannot
         // block them.
-        let is_free = || right.outlasts_freeze() || right == Right::UpdateNamespace;
+        let is_free = || right.is_allowed_when_frozen() || right == Right::UpdateNamespace;
         let (quota, name) = if is_use {
             (quotas.uses_per_second, "uses_per_second")
         } else {
@@ -53,12 +53,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quota_lets_so_many_pass_each_second_and_every_revocation() {
+    fn requests_are_rate_limited_but_revocations_are_not() {
         let quotas =
             Quotas { uses_per_second: Some(10), changes_per_second: Some(0), ..Quotas::default() };
-        let rates = Rates::default();
+        let rates = RateLimiter::default();
         let passed = |right, at| {
-            let take = |_: &u32| rates.take(&Namespace::default(), quotas, right, Time(at)).is_ok();
+            let take =
+                |_: &u32| rates.charge(&Namespace::default(), quotas, right, Time(at)).is_ok();
             (0..100).filter(take).count()
         };
         assert_eq!(passed(Right::Encrypt, 5_000), 10);

@@ -3,20 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Broken, Key, NamespaceRecord, NamespaceState, Quotas, view};
+use model::{Key, NamespaceRecord, NamespaceState, Quotas, StateReadError, view};
 use model_types::{Label, Namespace, Revision, Right, Roles, Scope};
-use policy::{Context, KeyFacts, NamespaceFacts, Question, Resource, Rules};
+use policy::{AccessQuery, Context, KeyFacts, NamespaceFacts, Resource, Rules};
 
 use crate::authn::caller::Caller;
-use crate::authz::tracking_view::Noting;
-use crate::cache::Derived;
+use crate::authz::tracking_view::TrackingView;
+use crate::cache::AuthorizationCache;
 
 static NO_LABELS: BTreeMap<Label, Label> = BTreeMap::new();
 
 /// The cluster, a namespace or a key, with its access rules. The namespace or key may be missing:
 /// authorization runs first, so that an unauthorized caller cannot tell.
 #[derive(Clone, Debug)]
-pub struct Site {
+pub struct ProtectedResource {
     pub scope: Scope,
     pub key: Option<Arc<Key>>,
     /// The policies and group bindings of the cluster, the namespace and the key, in that order.
@@ -24,12 +24,16 @@ pub struct Site {
     namespace: Option<Arc<NamespaceRecord>>,
     /// Whether access control is enabled. Until then, only the namespace `default` exists and there
     /// are no rules.
-    is_begun: bool,
+    has_access_control: bool,
 }
 
-impl Site {
-    pub(crate) fn of(derived: &Derived, view: &Noting<'_>, scope: Scope) -> Result<Self, Broken> {
-        let rules = |scope: &Scope, revision| derived.rules(&view.covered(), scope, revision);
+impl ProtectedResource {
+    pub(crate) fn load(
+        cache: &AuthorizationCache,
+        view: &TrackingView<'_>,
+        scope: Scope,
+    ) -> Result<Self, StateReadError> {
+        let rules = |scope: &Scope, revision| cache.rules(&view.untracked(), scope, revision);
         let access = view::access(view)?;
         let namespace =
             scope.namespace().map(|it| view::namespace(view, it)).transpose()?.flatten();
@@ -42,33 +46,33 @@ impl Site {
         let rules = [
             access.map(|it| rules(&Scope::Cluster, it.revision)).transpose()?,
             namespace.as_ref().map(of_namespace).transpose()?,
-            own_rules(derived, view, &scope, key.as_deref())?,
+            key_rules(cache, view, &scope, key.as_deref())?,
         ];
         Ok(Self {
             scope,
             key,
             rules,
             namespace: namespace.map(Arc::new),
-            is_begun: access.is_some(),
+            has_access_control: access.is_some(),
         })
     }
 
     /// Builds the resource for another key in the same namespace. The key must come from the same
     /// state view.
-    pub(crate) fn at(
+    pub(crate) fn for_key(
         &self,
-        derived: &Derived,
-        view: &Noting<'_>,
+        cache: &AuthorizationCache,
+        view: &TrackingView<'_>,
         key: &Arc<Key>,
-    ) -> Result<Self, Broken> {
-        let mut site = self.clone();
-        site.scope = Scope::Key(key.namespace.clone(), key.name.clone());
-        site.rules[2] = own_rules(derived, view, &site.scope, Some(key))?;
-        Ok(Self { key: Some(Arc::clone(key)), ..site })
+    ) -> Result<Self, StateReadError> {
+        let mut resource = self.clone();
+        resource.scope = Scope::Key(key.namespace.clone(), key.name.clone());
+        resource.rules[2] = key_rules(cache, view, &resource.scope, Some(key))?;
+        Ok(Self { key: Some(Arc::clone(key)), ..resource })
     }
 
     pub fn namespace_exists(&self) -> bool {
-        let is_first = |name: &Namespace| !self.is_begun && *name == Namespace::DEFAULT;
+        let is_first = |name: &Namespace| !self.has_access_control && *name == Namespace::DEFAULT;
         self.namespace.is_some() || self.scope.namespace().is_none_or(is_first)
     }
 
@@ -87,9 +91,9 @@ impl Site {
     }
 
     /// Whether no policy applies to the resource, so that roles alone decide access.
-    pub(crate) fn is_plain(&self) -> bool {
+    pub(crate) fn is_role_based(&self) -> bool {
         self.policies().next().is_none()
-            && self.key.as_ref().is_none_or(|it| it.life.rules.are_none())
+            && self.key.as_ref().is_none_or(|it| it.life.rules.is_empty())
     }
 
     pub fn is_policy_only(&self) -> bool {
@@ -99,11 +103,11 @@ impl Site {
     /// The caller's roles on this resource, whether bound directly or through a group.
     pub fn roles_of(&self, caller: &Caller) -> Roles {
         let of_groups = self.rules.iter().flatten().map(|rules| rules.roles_of(&caller.subject));
-        let all = caller.held(self.scope.namespace()).into_iter().chain(of_groups);
+        let all = caller.direct_roles(self.scope.namespace()).into_iter().chain(of_groups);
         all.fold(Roles::default(), |all, more| all | more)
     }
 
-    pub fn resource(&self) -> Resource<'_> {
+    pub fn policy_resource(&self) -> Resource<'_> {
         let Some(name) = self.scope.namespace() else { return Resource::Cluster };
         let labels = self.namespace.as_ref().map_or(&NO_LABELS, |it| &it.labels);
         let namespace = NamespaceFacts { name, is_frozen: self.is_frozen(), labels };
@@ -116,34 +120,34 @@ impl Site {
 
     /// Builds the input for the policy engine to decide whether `caller` has `right` on this
     /// resource.
-    pub fn question<'a>(
+    pub fn policy_query<'a>(
         &'a self,
         caller: &'a Caller,
         right: Right,
         context: Context<'a>,
-    ) -> Question<'a> {
-        Question {
+    ) -> AccessQuery<'a> {
+        AccessQuery {
             caller: &caller.subject,
-            held: caller.held(self.scope.namespace()),
+            direct_roles: caller.direct_roles(self.scope.namespace()),
             is_recovery: caller.details().is_some_and(|it| it.is_recovery),
             right,
-            resource: self.resource(),
+            resource: self.policy_resource(),
             rules: self.rules.each_ref().map(Option::as_deref),
             context,
         }
     }
 }
 
-fn own_rules(
-    derived: &Derived,
-    view: &Noting<'_>,
+fn key_rules(
+    cache: &AuthorizationCache,
+    view: &TrackingView<'_>,
     scope: &Scope,
     key: Option<&Key>,
-) -> Result<Option<Arc<Rules>>, Broken> {
+) -> Result<Option<Arc<Rules>>, StateReadError> {
     let revision = |key: &Key| -> Option<Revision> {
         Some(key.life.rules.revision).filter(|_| key.life.rules.has_policies)
     };
-    key.and_then(revision).map(|it| derived.rules(&view.covered(), scope, it)).transpose()
+    key.and_then(revision).map(|it| cache.rules(&view.untracked(), scope, it)).transpose()
 }
 
 fn facts(key: &Key) -> KeyFacts<'_> {

@@ -1,7 +1,7 @@
 //! The complete list of changes that the cluster may commit without a caller's permit.
 
 use model::{
-    Asks, Change, CreateKey, Key, KeyChange, ReceiptOf, RotateKey, SetPrimary, StageVersion,
+    Change, CreateKey, Key, KeyChange, ReceiptOf, RotateKey, SetPrimary, StageVersion, TypedChange,
 };
 use model_types::Namespace;
 
@@ -26,13 +26,13 @@ use self::sealed::Sealed;
 /// ```
 ///
 /// The trait is sealed, so no other crate can add to the list.
-pub trait SystemChange: Asks<Receipt: ReceiptOf> + Into<Change> + Clone + Sealed {}
+pub trait SystemChange: TypedChange<Receipt: ReceiptOf> + Into<Change> + Clone + Sealed {}
 
 mod sealed {
     pub trait Sealed {}
 }
 
-impl<C: Asks<Receipt: ReceiptOf> + Into<Change> + Clone + Sealed> SystemChange for C {}
+impl<C: TypedChange<Receipt: ReceiptOf> + Into<Change> + Clone + Sealed> SystemChange for C {}
 
 macro_rules! system_changes {
     ($($change:ident,)+) => {$(impl Sealed for model::$change {})+};
@@ -66,7 +66,7 @@ pub struct CreateSystemKey(pub CreateKey);
 
 impl Sealed for CreateSystemKey {}
 
-impl Asks for CreateSystemKey {
+impl TypedChange for CreateSystemKey {
     type Group = KeyChange;
     type Receipt = Key;
 }
@@ -88,7 +88,7 @@ pub enum ScheduledRotation {
 
 impl Sealed for ScheduledRotation {}
 
-impl Asks for ScheduledRotation {
+impl TypedChange for ScheduledRotation {
     type Group = KeyChange;
     type Receipt = Key;
 }
@@ -112,7 +112,7 @@ pub struct UncheckedChange<C>(pub C);
 impl<C> Sealed for UncheckedChange<C> {}
 
 #[cfg(feature = "testing")]
-impl<C: Asks> Asks for UncheckedChange<C> {
+impl<C: TypedChange> TypedChange for UncheckedChange<C> {
     type Group = C::Group;
     type Receipt = C::Receipt;
 }

@@ -2,36 +2,36 @@
 
 use std::cell::{Cell, RefCell};
 
-use model::{Anchor, Anchored, Broken, Key, KeyVersion, Record, Records, view};
+use model::{Key, KeyVersion, ReadSetEntry, ReadValidation, Record, Records, StateReadError, view};
 use model_types::{KeyId, Namespace, Time, Version};
 
 /// Which reads go into the read set. This depends on what kind of request will be committed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Noted {
-    Nothing,
-    ForUse,
-    ForChange,
+pub(crate) enum TrackingMode {
+    Off,
+    Operation,
+    Change,
 }
 
 /// A state view that builds a read set automatically. The read set is validated at commit, so a
 /// service cannot forget to declare a record that its decision depends on.
-pub(crate) struct Noting<'a> {
+pub(crate) struct TrackingView<'a> {
     records: &'a dyn Records,
-    noted: Noted,
-    anchors: RefCell<Vec<Anchor>>,
-    has_unanchored: Cell<bool>,
+    mode: TrackingMode,
+    entries: RefCell<Vec<ReadSetEntry>>,
+    has_untracked_read: Cell<bool>,
     pub(crate) now: Time,
     valid_until: Cell<Option<Time>>,
 }
 
-impl<'a> Noting<'a> {
-    pub(crate) fn new(records: &'a dyn Records, noted: Noted, now: Time) -> Self {
-        let anchors = Vec::with_capacity(if noted == Noted::Nothing { 0 } else { 8 }).into();
+impl<'a> TrackingView<'a> {
+    pub(crate) fn new(records: &'a dyn Records, mode: TrackingMode, now: Time) -> Self {
+        let entries = Vec::with_capacity(if mode == TrackingMode::Off { 0 } else { 8 }).into();
         Self {
             records,
-            noted,
-            anchors,
-            has_unanchored: Cell::new(false),
+            mode,
+            entries,
+            has_untracked_read: Cell::new(false),
             now,
             valid_until: Cell::new(None),
         }
@@ -39,40 +39,44 @@ impl<'a> Noting<'a> {
 
     /// A view that does not track reads. Use it for records that cannot change without changing the
     /// revision of a record that is already in the read set.
-    pub(crate) fn covered(&self) -> Self {
-        Self::new(self.records, Noted::Nothing, self.now)
+    pub(crate) fn untracked(&self) -> Self {
+        Self::new(self.records, TrackingMode::Off, self.now)
     }
 
-    pub(crate) fn key(&self, namespace: &Namespace, name: &str) -> Result<Option<Key>, Broken> {
-        self.decoded_once(|records| view::key(records, namespace, name), Anchor::of_key)
+    pub(crate) fn key(
+        &self,
+        namespace: &Namespace,
+        name: &str,
+    ) -> Result<Option<Key>, StateReadError> {
+        self.decoded_once(|records| view::key(records, namespace, name), ReadSetEntry::for_key)
     }
 
     pub(crate) fn version(
         &self,
         key: KeyId,
         version: Version,
-    ) -> Result<Option<KeyVersion>, Broken> {
-        let anchor = |found: &KeyVersion| Anchor::of_version(key, found);
-        self.decoded_once(|records| view::version(records, key, version), anchor)
+    ) -> Result<Option<KeyVersion>, StateReadError> {
+        let entry = |found: &KeyVersion| ReadSetEntry::for_version(key, found);
+        self.decoded_once(|records| view::version(records, key, version), entry)
     }
 
     /// Reads one record and builds its read-set entry from the decoded value. Tracking it in `get`
     /// would decode the record twice.
     fn decoded_once<T>(
         &self,
-        read: impl Fn(&Self) -> Result<Option<T>, Broken>,
-        anchor: impl FnOnce(&T) -> Anchor,
-    ) -> Result<Option<T>, Broken> {
-        if self.noted == Noted::ForUse
-            && let Some(found) = read(&self.covered())?
+        read: impl Fn(&Self) -> Result<Option<T>, StateReadError>,
+        entry: impl FnOnce(&T) -> ReadSetEntry,
+    ) -> Result<Option<T>, StateReadError> {
+        if self.mode == TrackingMode::Operation
+            && let Some(found) = read(&self.untracked())?
         {
-            self.anchors.borrow_mut().push(anchor(&found));
+            self.entries.borrow_mut().push(entry(&found));
             return Ok(Some(found));
         }
         read(self)
     }
 
-    pub(crate) fn holds_until(&self, end: Option<Time>) {
+    pub(crate) fn expire_at(&self, end: Option<Time>) {
         self.valid_until.set(self.valid_until.get().into_iter().chain(end).min());
     }
 
@@ -82,26 +86,28 @@ impl<'a> Noting<'a> {
 
     /// Takes the read set. Returns `None` if a cryptographic operation read something that the
     /// state machine cannot validate.
-    pub(crate) fn take_anchors(&self) -> Option<Vec<Anchor>> {
-        let mut anchors = self.anchors.take();
-        anchors.sort_unstable();
-        anchors.dedup();
-        (self.noted != Noted::ForUse || !self.has_unanchored.get()).then_some(anchors)
+    pub(crate) fn take_entries(&self) -> Option<Vec<ReadSetEntry>> {
+        let mut entries = self.entries.take();
+        entries.sort_unstable();
+        entries.dedup();
+        (self.mode != TrackingMode::Operation || !self.has_untracked_read.get()).then_some(entries)
     }
 }
 
-impl Records for Noting<'_> {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken> {
+impl Records for TrackingView<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
         let value = self.records.get(key)?;
-        match self.noted {
-            Noted::Nothing => {}
-            Noted::ForChange => {
-                self.anchors.borrow_mut().extend(Anchored::of_change(key, value.as_deref())?);
+        match self.mode {
+            TrackingMode::Off => {}
+            TrackingMode::Change => {
+                self.entries
+                    .borrow_mut()
+                    .extend(ReadValidation::entry_for_change(key, value.as_deref())?);
             }
-            Noted::ForUse => match Anchored::of(key, value.as_deref())? {
-                Anchored::By(anchor) => self.anchors.borrow_mut().push(anchor),
-                Anchored::Implied => {}
-                Anchored::No => self.has_unanchored.set(true),
+            TrackingMode::Operation => match ReadValidation::for_record(key, value.as_deref())? {
+                ReadValidation::Entry(entry) => self.entries.borrow_mut().push(entry),
+                ReadValidation::Implied => {}
+                ReadValidation::Untracked => self.has_untracked_read.set(true),
             },
         }
         Ok(value)
@@ -112,8 +118,8 @@ impl Records for Noting<'_> {
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<Record>, Broken> {
-        self.has_unanchored.set(true);
+    ) -> Result<Vec<Record>, StateReadError> {
+        self.has_untracked_read.set(true);
         self.records.scan(prefix, after, limit)
     }
 }
@@ -125,20 +131,23 @@ mod tests {
     use model::view;
     use model_types::{Namespace, Time};
 
-    use super::{Noted, Noting};
+    use super::{TrackingMode, TrackingView};
 
     #[test]
-    fn a_use_rests_on_nothing_that_is_not_compared() {
-        let anchors = |read: fn(&Noting<'_>)| {
+    fn an_operation_may_read_only_records_that_can_be_validated() {
+        let entries = |read: fn(&TrackingView<'_>)| {
             let records = BTreeMap::new();
-            let noting = Noting::new(&records, Noted::ForUse, Time(0));
-            read(&noting);
-            noting.take_anchors().map(|anchors| anchors.len())
+            let tracking = TrackingView::new(&records, TrackingMode::Operation, Time(0));
+            read(&tracking);
+            tracking.take_entries().map(|entries| entries.len())
         };
-        assert_eq!(anchors(|noting| drop(view::key(noting, &Namespace::default(), "k"))), Some(1));
-        assert_eq!(anchors(|noting| drop(view::access(noting))), Some(1));
-        assert_eq!(anchors(|noting| drop(view::now(noting))), Some(0));
-        assert_eq!(anchors(|noting| drop(view::settings(noting))), None);
-        assert_eq!(anchors(|noting| drop(view::tokens(noting))), None);
+        assert_eq!(
+            entries(|tracking| drop(view::key(tracking, &Namespace::default(), "k"))),
+            Some(1)
+        );
+        assert_eq!(entries(|tracking| drop(view::access(tracking))), Some(1));
+        assert_eq!(entries(|tracking| drop(view::now(tracking))), Some(0));
+        assert_eq!(entries(|tracking| drop(view::settings(tracking))), None);
+        assert_eq!(entries(|tracking| drop(view::tokens(tracking))), None);
     }
 }

@@ -9,14 +9,14 @@ use std::sync::{Mutex, PoisonError};
 /// Approximates LRU eviction with two generations. When the young generation is full, the old one
 /// is dropped; a hit moves an entry to the young one.
 #[derive(Debug)]
-pub(crate) struct Memo<K, V> {
+pub(crate) struct BoundedCache<K, V> {
     generations: Mutex<[HashMap<K, V>; 2]>,
-    most: usize,
+    capacity: usize,
 }
 
-impl<K: Eq + Hash, V: Clone> Memo<K, V> {
-    pub(crate) fn new(most: usize) -> Self {
-        Self { generations: Mutex::default(), most }
+impl<K: Eq + Hash, V: Clone> BoundedCache<K, V> {
+    pub(crate) fn new(capacity: usize) -> Self {
+        Self { generations: Mutex::default(), capacity }
     }
 
     pub(crate) fn get(&self, key: &K) -> Option<V> {
@@ -31,7 +31,7 @@ impl<K: Eq + Hash, V: Clone> Memo<K, V> {
 
     pub(crate) fn put(&self, key: K, value: V) -> V {
         let [young, old] = &mut *self.generations.lock().unwrap_or_else(PoisonError::into_inner);
-        if young.len() >= self.most / 2 {
+        if young.len() >= self.capacity / 2 {
             *old = std::mem::take(young);
         }
         young.insert(key, value.clone());
@@ -44,8 +44,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_asked_for_stays_and_the_rest_goes() {
-        let memo = Memo::new(8);
+    fn frequently_read_entries_survive_eviction() {
+        let memo = BoundedCache::new(8);
         memo.put(0, 0);
         for number in 1..100 {
             memo.put(number, number);

@@ -79,7 +79,8 @@ impl ErrorMessage {
             let (number, _) = text.split_once("version ")?.1.split_once(' ')?;
             let version = Some(Version(number.parse().ok()?));
             let subject = format!("version {number}");
-            let state = *State::ALL.iter().find(|state| state.refusal(&subject) == text)?;
+            let state =
+                *State::ALL.iter().find(|state| state.rejection_message(&subject) == text)?;
             Some(Box::new(ErrorDetail::KeyState { state, version }))
         };
         Self { detail: parse(), text }
@@ -168,7 +169,7 @@ mod tests {
             assert_eq!(Error::from(reject.clone()).detail(), expected.as_ref(), "{reject:?}");
         }
         for &state in State::ALL {
-            let error = Error::from(Reject::WrongState(state.refusal("version 7")));
+            let error = Error::from(Reject::WrongState(state.rejection_message("version 7")));
             let expected = ErrorDetail::KeyState { state, version: Some(Version(7)) };
             assert_eq!(error.detail(), Some(&expected));
         }

@@ -10,8 +10,8 @@ use raft_store::{Replica, Subscriber, View};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::audit::recent_operations::Recent;
-use crate::{Error, NodeInfo, Seams};
+use crate::audit::recent_operations::RecentOperations;
+use crate::{Environment, Error, NodeInfo};
 
 /// How long a leader waits for a quorum to confirm its leadership before a read.
 pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -24,12 +24,12 @@ struct Inner {
     replica: Replica,
     node: NodeInfo,
     lineage: Lineage,
-    seams: Seams,
-    recent: Arc<Recent>,
+    environment: Environment,
+    recent: Arc<RecentOperations>,
     /// Caches that the audit log exists. Once started, the log is never turned off.
     is_audited: AtomicBool,
     /// Caches that role bindings and namespaces are enabled, which is permanent.
-    has_access: AtomicBool,
+    has_access_control: AtomicBool,
 }
 
 impl LocalState {
@@ -37,17 +37,17 @@ impl LocalState {
         replica: Replica,
         node: NodeInfo,
         lineage: Lineage,
-        seams: Seams,
-        recent: Arc<Recent>,
+        environment: Environment,
+        recent: Arc<RecentOperations>,
     ) -> Self {
         Self(Arc::new(Inner {
             replica,
             node,
             lineage,
-            seams,
+            environment,
             recent,
             is_audited: false.into(),
-            has_access: false.into(),
+            has_access_control: false.into(),
         }))
     }
 
@@ -67,13 +67,13 @@ impl LocalState {
     }
 
     /// Waits until this node has applied the Raft log up to `index`.
-    pub async fn applied(&self, index: u64, deadline: Instant) -> Result<(), Error> {
-        Ok(self.0.replica.applied(index, deadline).await?)
+    pub async fn wait_applied(&self, index: u64, deadline: Instant) -> Result<(), Error> {
+        Ok(self.0.replica.wait_applied(index, deadline).await?)
     }
 
     /// The time since this node last knew of a live leader, or `None` if it never did.
-    pub fn led_ago(&self) -> Option<Duration> {
-        self.0.replica.led_ago()
+    pub fn time_since_leader_contact(&self) -> Option<Duration> {
+        self.0.replica.time_since_leader()
     }
 
     /// The version of the state format that the cluster uses, as far as this node knows.
@@ -93,23 +93,23 @@ impl LocalState {
         self.0.lineage
     }
 
-    pub fn seams(&self) -> &Seams {
-        &self.0.seams
+    pub fn environment(&self) -> &Environment {
+        &self.0.environment
     }
 
     /// The current time on this node's clock.
     pub fn now(&self) -> Time {
-        self.0.seams.now()
+        self.0.environment.now()
     }
 
     /// Whether role bindings and namespaces are enabled in this node's state.
-    pub fn has_access(&self) -> bool {
-        if !self.0.has_access.load(Ordering::Relaxed)
+    pub fn has_access_control(&self) -> bool {
+        if !self.0.has_access_control.load(Ordering::Relaxed)
             && self.0.replica.read(|view| matches!(view::access(view), Ok(Some(_))))
         {
-            self.0.has_access.store(true, Ordering::Relaxed);
+            self.0.has_access_control.store(true, Ordering::Relaxed);
         }
-        self.0.has_access.load(Ordering::Relaxed)
+        self.0.has_access_control.load(Ordering::Relaxed)
     }
 
     /// Whether this node's state has an audit log.
@@ -125,7 +125,7 @@ impl LocalState {
 
     /// Whether this node has loaded the recent cryptographic operations from the audit log. Until then
     /// it cannot tell a retry from a new operation, so it serves none.
-    pub fn knows_recent_uses(&self) -> bool {
+    pub fn knows_recent_operations(&self) -> bool {
         self.0.recent.is_complete()
     }
 
@@ -155,7 +155,7 @@ impl LocalState {
 }
 
 /// The version of the state format in `records`. Before bootstrap, this is the oldest format.
-pub fn state_format(records: &impl Records) -> Result<u16, model::Broken> {
+pub fn state_format(records: &impl Records) -> Result<u16, model::StateReadError> {
     Ok(view::cluster(records)?.map_or(model::FORMAT_OLDEST, |cluster| cluster.format))
 }
 

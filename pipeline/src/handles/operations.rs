@@ -4,16 +4,19 @@ use std::future::Future;
 use std::sync::Arc;
 
 use merkle_log::Tag;
-use model::{Basis, Intent, Verdict};
+use model::{CommitVerdict, IntendedOutcome, ReadSet};
 use model_types::{Scope, Time};
 use raft_store::View;
 
 use super::recorder::new_record;
-use crate::audit::batch::Record;
+use crate::audit::batch::AuditRecord;
 use crate::audit::committer::NOT_LEADER;
-use crate::authz::tracking_view::{Noted, Noting};
+use crate::authz::tracking_view::{TrackingMode, TrackingView};
 use crate::request::progress::Conflict;
-use crate::{AuditRecorder, Caller, Error, Held, Invocation, Permit, Sight, Verb};
+use crate::{
+    AuditRecorder, AuthorizationContext, Caller, Error, PendingResult, Permit, PermitKind,
+    RequestContext,
+};
 
 /// The maximum number of distinct AAD values whose HMAC tags go into one audit record.
 const TAGS_MAX: usize = 64;
@@ -31,7 +34,7 @@ pub struct OperationInput<'a> {
 struct TentativeDecision<F> {
     caller: Arc<Caller>,
     scope: Scope,
-    read_set: Basis,
+    read_set: ReadSet,
     at: Time,
     facts: Result<F, Error>,
 }
@@ -50,104 +53,109 @@ impl CryptoOperations {
     /// the decision's read set. No operation can therefore succeed after a revocation or without an
     /// audit record. If validation fails, the result is discarded and [`Error::Superseded`] tells
     /// [`ConflictRetry`](crate::ConflictRetry) to serve the request again.
-    pub async fn perform<V: Verb, F, T, C: Future<Output = Result<Held<T>, Error>>>(
+    pub async fn perform<
+        V: PermitKind,
+        F,
+        T,
+        C: Future<Output = Result<PendingResult<T>, Error>>,
+    >(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         input: OperationInput<'_>,
-        read: impl Fn(&Sight<'_>) -> Result<F, Error>,
+        read: impl Fn(&AuthorizationContext<'_>) -> Result<F, Error>,
         compute: impl FnOnce(Permit<V>, F) -> C,
     ) -> Result<Vec<Result<T, Error>>, Error> {
         let AuditRecorder { local, requests, committer, .. } = &self.recorder;
-        if invocation.dry_run || !requests.system.ensure_audit_log(invocation.deadline).await? {
-            let (permit, seen) =
-                requests.decide_after_barrier(invocation, &input.aad, &read).await?;
-            if invocation.dry_run {
+        if request.dry_run || !requests.system.ensure_audit_log(request.deadline).await? {
+            let (permit, seen) = requests.decide_after_barrier(request, &input.aad, &read).await?;
+            if request.dry_run {
                 return Err(Error::DryRun);
             }
             // During the barrier, the cluster may have switched to a state format with an audit log.
-            if !requests.system.ensure_audit_log(invocation.deadline).await? {
+            if !requests.system.ensure_audit_log(request.deadline).await? {
                 return Ok(compute(permit, seen.value).await?.items);
             }
         }
-        let mut decide = |view: &View<'_>| self.decide::<V, F>(view, invocation, &input.aad, &read);
+        let mut decide = |view: &View<'_>| self.decide::<V, F>(view, request, &input.aad, &read);
         let (term, TentativeDecision { caller, scope, read_set, at, facts }) =
-            match local.replica().read_leading(&mut decide) {
+            match local.replica().read_as_leader(&mut decide) {
                 Some((term, Ok(decision))) => (term, decision),
                 // A deposed leader must not reject a token that is newer than its own state.
                 Some((_, Err(_))) | None => {
                     local.barrier().await?;
                     let (term, decision) =
-                        local.replica().read_leading(decide).ok_or(NOT_LEADER)?;
+                        local.replica().read_as_leader(decide).ok_or(NOT_LEADER)?;
                     (term, decision?)
                 }
             };
-        if facts.as_ref().is_err_and(Error::denies)
-            && self.recorder.count_excess_denial(invocation, &caller)
+        if facts.as_ref().is_err_and(Error::is_denial)
+            && self.recorder.count_excess_denial(request, &caller)
         {
             // No audit record will be committed for this denial, so a read barrier must confirm it.
-            requests.decide_after_barrier::<V, F>(invocation, &input.aad, &read).await.map(drop)?;
-            invocation.progress.conflict = Some(Conflict::DenialOverturned);
+            requests.decide_after_barrier::<V, F>(request, &input.aad, &read).await.map(drop)?;
+            request.progress.conflict = Some(Conflict::DenialOverturned);
             return Err(Error::Superseded);
         }
-        if !local.knows_recent_uses() {
+        if !local.knows_recent_operations() {
             return Err(NOT_LEADER);
         }
-        let _reservation = committer.place(input.bytes)?;
-        let mut record = new_record(invocation, &caller, read_set, Intent::Release);
-        record.one.decided_at = Some(at);
+        let _reservation = committer.reserve(input.bytes)?;
+        let mut record = new_record(request, &caller, read_set, IntendedOutcome::Release);
+        record.entry.decided_at = Some(at);
         let mut pending = match facts {
             Ok(facts) => compute(Permit::new(caller, scope, None), facts).await,
             Err(error) => Err(error),
         };
         record_outcome(&mut record, &mut pending)?;
         self.tag_aad(&mut record, &input.aad);
-        let (verdict, leaf) = committer.commit(term, record, invocation.deadline).await?;
+        let (verdict, leaf) = committer.commit(term, record, request.deadline).await?;
         let result = match verdict {
-            Verdict::Stands => pending.map(|pending| pending.items),
-            Verdict::LimitReached => Err(Error::LimitReached),
-            Verdict::BoundReached => Err(Error::BoundReached),
-            Verdict::Superseded => {
-                invocation.progress.conflict = Some(Conflict::OperationReadSet);
+            CommitVerdict::Stands => pending.map(|pending| pending.items),
+            CommitVerdict::LimitReached => Err(Error::LimitReached),
+            CommitVerdict::BoundReached => Err(Error::BoundReached),
+            CommitVerdict::Superseded => {
+                request.progress.conflict = Some(Conflict::OperationReadSet);
                 return Err(Error::Superseded);
             }
         };
-        invocation.progress.leaf = Some(leaf);
+        request.progress.leaf = Some(leaf);
         result
     }
 
     /// Yields to other requests, and tells group commit that another audit record is on its way.
     /// Without this call, a CPU-bound leader would look idle and commit each record separately.
     pub async fn yield_before_slow_work(&self) {
-        self.recorder.committer.give_way().await;
+        self.recorder.committer.yield_as_backlog().await;
     }
 
-    fn decide<V: Verb, F>(
+    fn decide<V: PermitKind, F>(
         &self,
         view: &View<'_>,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         aad: &[&[u8]],
-        read: impl Fn(&Sight<'_>) -> Result<F, Error>,
+        read: impl Fn(&AuthorizationContext<'_>) -> Result<F, Error>,
     ) -> Result<TentativeDecision<F>, Error> {
         let requests = &self.recorder.requests;
-        let tracking = Noting::new(view, Noted::ForUse, requests.decision_time(view)?);
-        invocation.with_progress(|invocation, progress| {
-            let mut sight = requests.authenticate(&tracking, invocation, progress)?;
-            let facts = requests.authorize_and_read::<V, F>(&mut sight, progress, aad, read);
-            let (caller, scope) = (Arc::clone(sight.caller()), sight.site().scope.clone());
+        let tracking =
+            TrackingView::new(view, TrackingMode::Operation, requests.decision_time(view)?);
+        request.with_progress(|request, progress| {
+            let mut authz = requests.authenticate(&tracking, request, progress)?;
+            let facts = requests.authorize_and_read::<V, F>(&mut authz, progress, aad, read);
+            let (caller, scope) = (Arc::clone(authz.caller()), authz.resource().scope.clone());
             if facts.is_ok() {
                 requests.notice_first_token(view, &caller);
             }
             Ok(TentativeDecision {
                 caller,
                 scope,
-                read_set: sight.basis()?,
+                read_set: authz.take_read_set()?,
                 at: tracking.now,
                 facts,
             })
         })
     }
 
-    fn tag_aad(&self, record: &mut Record, all: &[&[u8]]) {
+    fn tag_aad(&self, record: &mut AuditRecord, all: &[&[u8]]) {
         let mut distinct = Vec::new();
         for aad in all {
             if !aad.is_empty() && distinct.len() < TAGS_MAX && !distinct.contains(aad) {
@@ -155,11 +163,11 @@ impl CryptoOperations {
             }
         }
         let mut tags = distinct.into_iter().map(|aad| self.recorder.tag(aad));
-        record.one.aad = tags.next();
+        record.entry.aad = tags.next();
         let more: Vec<_> =
             tags.filter(|tag| *tag != Tag::Untagged).map(|tag| tag.to_string()).collect();
         if !more.is_empty() {
-            record.one.attribution.details.push(("more_aad".into(), more.join(",")));
+            record.entry.attribution.details.push(("more_aad".into(), more.join(",")));
         }
     }
 }
@@ -167,12 +175,12 @@ impl CryptoOperations {
 /// Copies an operation's outcome into its audit record. A batch counts as successful if any item
 /// succeeded. Errors that are not audited, such as a lost leadership, are returned instead.
 fn record_outcome<T>(
-    Record { one, .. }: &mut Record,
-    pending: &mut Result<Held<T>, Error>,
+    AuditRecord { entry: one, .. }: &mut AuditRecord,
+    pending: &mut Result<PendingResult<T>, Error>,
 ) -> Result<(), Error> {
     let error = match pending {
         Err(error) => Some(&*error),
-        Ok(Held { items, versions }) => {
+        Ok(PendingResult { items, versions }) => {
             one.versions = std::mem::take(versions);
             let failed = items.iter().filter(|item| item.is_err()).count();
             if failed > 0 && items.len() > 1 {
@@ -183,7 +191,11 @@ fn record_outcome<T>(
     };
     if let Some(error) = error {
         let reason = error.reason().ok_or_else(|| error.clone())?.to_owned();
-        one.intent = if error.denies() { Intent::Deny(reason) } else { Intent::Fail(reason) };
+        one.intent = if error.is_denial() {
+            IntendedOutcome::Deny(reason)
+        } else {
+            IntendedOutcome::Fail(reason)
+        };
     }
     Ok(())
 }

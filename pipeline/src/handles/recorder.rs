@@ -5,20 +5,21 @@
 
 use std::sync::Arc;
 
-use model::{Basis, Intent, Use, view};
+use model::{AuditedOperation, IntendedOutcome, ReadSet, view};
 use serde::{Deserialize, Serialize};
 
-use crate::audit::batch::Record;
-use crate::audit::committer::{NOT_LEADER, Release};
+use crate::audit::batch::AuditRecord;
+use crate::audit::committer::{AuditCommitter, NOT_LEADER};
 use crate::audit::plan::{AuditFallback, AuditPlan, ResponseSummary};
 use crate::{
-    BeKnown, Caller, CallerRequests, Counts, Error, Invocation, LocalState, Nature, Tagger,
+    AuditKind, AuthenticatedOnly, Caller, CallerRequests, Error, LocalState, RequestContext,
+    RequestCounters, Tagger,
 };
 
 /// The outcome of a request that the receiving node handles itself, as reported to the leader for
 /// the audit log.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub enum Ending {
+pub enum RemoteOutcome {
     /// The node has served the request, or will serve it if the caller is authorized.
     Served,
     Refused(Error),
@@ -29,13 +30,13 @@ pub enum Ending {
 pub struct AuditRecorder {
     pub(super) local: LocalState,
     pub(super) requests: CallerRequests,
-    pub(super) committer: Arc<Release>,
-    pub(super) counts: Arc<Counts>,
+    pub(super) committer: Arc<AuditCommitter>,
+    pub(super) counts: Arc<RequestCounters>,
 }
 
 impl AuditRecorder {
     /// The counters of requests that appear in the audit log only as totals.
-    pub fn counts(&self) -> &Counts {
+    pub fn counts(&self) -> &RequestCounters {
         &self.counts
     }
 
@@ -46,45 +47,50 @@ impl AuditRecorder {
 
     /// The HMAC tag that audit records contain in place of `text`.
     pub fn tag(&self, text: &[u8]) -> merkle_log::Tag {
-        self.requests.shared.tags.of(text)
+        self.requests.shared.tags.tag(text)
     }
 
     /// Records a response in the audit log, unless the request is already recorded. If this returns an
     /// error, send that error to the caller instead of the response.
     pub async fn record_response(
         &self,
-        invocation: &mut Invocation,
-        kind: Nature,
+        request: &mut RequestContext,
+        kind: AuditKind,
         error: Option<&Error>,
     ) -> Result<(), Error> {
         if error.is_some_and(|error| error.reason().is_none())
-            || invocation.progress.leaf.is_some()
-            || invocation.progress.is_counted
+            || request.progress.leaf.is_some()
+            || request.progress.is_counted
             || !self.local.is_audited()
         {
             return Ok(());
         }
         // Boxed to keep the future small for the many requests that are already recorded.
-        Box::pin(self.write_record(invocation, kind, error)).await
+        Box::pin(self.write_record(request, kind, error)).await
     }
 
     async fn write_record(
         &self,
-        invocation: &mut Invocation,
-        kind: Nature,
+        request: &mut RequestContext,
+        kind: AuditKind,
         error: Option<&Error>,
     ) -> Result<(), Error> {
-        let (caller, read_set) = match invocation.progress.last_decision() {
+        let (caller, read_set) = match request.progress.last_decision() {
             Some(decision) => decision,
-            None => self.authenticate(invocation).await?,
+            None => self.authenticate(request).await?,
         };
-        let Invocation { action, dry_run, stale, deadline, .. } = *invocation;
+        let RequestContext { action, dry_run, stale, deadline, .. } = *request;
         let response = ResponseSummary { kind, error, dry_run, stale };
-        if response.counts_toward_denial_limit() && self.count_excess_denial(invocation, &caller) {
+        if response.counts_toward_denial_limit() && self.count_excess_denial(request, &caller) {
             return Ok(());
         }
         let count = |reason| {
-            self.counts.caller(caller.principal.clone(), action, reason, self.local.now());
+            self.counts.count_for_caller(
+                caller.principal.clone(),
+                action,
+                reason,
+                self.local.now(),
+            );
         };
         let counts_reads =
             self.local.read(|view| view::audit_settings(view)).is_ok_and(|it| it.counts_reads);
@@ -96,16 +102,16 @@ impl AuditRecorder {
             }
         };
         // The request was decided after a read barrier, so its read set needs no validation.
-        let read_set = Basis { anchors: Vec::new(), ..read_set };
-        let record = new_record(invocation, &caller, read_set, intent);
-        let written = match self.local.replica().read_leading(|_| ()) {
+        let read_set = ReadSet { anchors: Vec::new(), ..read_set };
+        let record = new_record(request, &caller, read_set, intent);
+        let written = match self.local.replica().read_as_leader(|_| ()) {
             None => Err(NOT_LEADER),
             Some((term, ())) if response.is_recorded_in_background() => {
-                self.committer.note(term, record)
+                self.committer.commit_in_background(term, record)
             }
             Some((term, ())) => {
                 let committed = self.committer.commit(term, record, deadline).await;
-                committed.map(|(_, leaf)| invocation.progress.leaf = Some(leaf))
+                committed.map(|(_, leaf)| request.progress.leaf = Some(leaf))
             }
         };
         match written.map_err(|failure| response.fallback(failure)) {
@@ -120,31 +126,31 @@ impl AuditRecorder {
     /// every change acknowledged before the call.
     pub async fn record_remote(
         &self,
-        invocation: &mut Invocation,
-        kind: Nature,
-        ending: &Ending,
+        request: &mut RequestContext,
+        kind: AuditKind,
+        ending: &RemoteOutcome,
     ) -> Result<u64, Error> {
-        self.authenticate(invocation).await?;
-        self.requests.system.ensure_audit_log(invocation.deadline).await?;
+        self.authenticate(request).await?;
+        self.requests.system.ensure_audit_log(request.deadline).await?;
         let index = self.local.replica().status().applied_index;
         match ending {
-            Ending::Refused(error) => {
-                self.record_response(invocation, kind, Some(error)).await?;
+            RemoteOutcome::Refused(error) => {
+                self.record_response(request, kind, Some(error)).await?;
             }
-            Ending::Served => {
+            RemoteOutcome::Served => {
                 let allowed = self.local.read(|view| {
-                    self.requests.decide_with::<BeKnown, ()>(view, invocation, |sight, _| {
-                        sight.admit(&[], |_| Ok(()))
+                    self.requests.decide_with::<AuthenticatedOnly, ()>(view, request, |authz, _| {
+                        authz.authorize_request(&[], |_| Ok(()))
                     })
                 });
                 let allowed = allowed.map(drop);
-                self.record_response(invocation, kind, allowed.as_ref().err()).await?;
+                self.record_response(request, kind, allowed.as_ref().err()).await?;
                 allowed?;
                 // A full disk must not block a backup, so the request is only counted then.
-                let needs_leaf = kind != Nature::Read
+                let needs_leaf = kind != AuditKind::Read
                     && self.local.is_audited()
-                    && self.local.replica().has_room_for_uses();
-                if needs_leaf && invocation.progress.leaf.is_none() {
+                    && self.local.replica().has_space_for_operations();
+                if needs_leaf && request.progress.leaf.is_none() {
                     return Err(Error::OutcomeUnknown);
                 }
             }
@@ -154,34 +160,43 @@ impl AuditRecorder {
 
     async fn authenticate(
         &self,
-        invocation: &mut Invocation,
-    ) -> Result<(Arc<Caller>, Basis), Error> {
-        self.requests.read_authenticated(invocation, |_| Ok(())).await?;
-        invocation.progress.last_decision().ok_or(Error::Unauthenticated)
+        request: &mut RequestContext,
+    ) -> Result<(Arc<Caller>, ReadSet), Error> {
+        self.requests.read_authenticated(request, |_| Ok(())).await?;
+        request.progress.last_decision().ok_or(Error::Unauthenticated)
     }
 
     /// If the caller is denied too often for each denial to get an audit leaf, adds this denial to a
     /// counter and returns `true`.
-    pub(super) fn count_excess_denial(&self, invocation: &mut Invocation, caller: &Caller) -> bool {
+    pub(super) fn count_excess_denial(
+        &self,
+        request: &mut RequestContext,
+        caller: &Caller,
+    ) -> bool {
         let now = self.local.now();
         let is_counted = !self.counts.denial_has_leaf(&caller.principal, now);
         if is_counted {
-            self.counts.caller(caller.principal.clone(), invocation.action, "forbidden", now);
+            self.counts.count_for_caller(
+                caller.principal.clone(),
+                request.action,
+                "forbidden",
+                now,
+            );
         }
-        invocation.progress.is_counted = is_counted;
+        request.progress.is_counted = is_counted;
         is_counted
     }
 }
 
 pub(super) fn new_record(
-    invocation: &Invocation,
+    request: &RequestContext,
     caller: &Caller,
-    basis: Basis,
-    intent: Intent,
-) -> Record {
-    let one = Use {
-        operation: invocation.operation,
-        attribution: invocation.attribution(caller.recorded()),
+    read_set: ReadSet,
+    intent: IntendedOutcome,
+) -> AuditRecord {
+    let entry = AuditedOperation {
+        operation: request.operation,
+        attribution: request.attribution(caller.audit_details()),
         basis: 0,
         decided_at: None,
         intent,
@@ -189,5 +204,5 @@ pub(super) fn new_record(
         aad: None,
         again: None,
     };
-    Record { basis, one }
+    AuditRecord { read_set, entry }
 }

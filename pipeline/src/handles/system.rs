@@ -10,16 +10,16 @@ use model_types::{Minting, Time};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use crate::audit::committer::{NOT_LEADER, Release};
-use crate::authn::first_token::FirstToken;
-use crate::{AuditShape, Error, Kept, LocalState, LogTime, SystemChange};
+use crate::audit::committer::{AuditCommitter, NOT_LEADER};
+use crate::authn::first_token::FirstTokenWatcher;
+use crate::{AuditLogOptions, ClockUpdate, Error, LocalState, LogTime, SystemChange};
 
 /// Commits maintenance changes in the name of the cluster. It accepts only a [`SystemChange`].
 #[derive(Clone)]
 pub struct SystemChanges {
     pub(super) local: LocalState,
-    pub(super) committer: Arc<Release>,
-    pub(super) first_token: Arc<FirstToken>,
+    pub(super) committer: Arc<AuditCommitter>,
+    pub(super) first_token: Arc<FirstTokenWatcher>,
 }
 
 impl SystemChanges {
@@ -29,7 +29,7 @@ impl SystemChanges {
         if self.local.is_audited() {
             return Ok(true);
         }
-        let Some(AuditShape { name, segment_level }) = self.local.node().audit.clone() else {
+        let Some(AuditLogOptions { name, segment_level }) = self.local.node().audit.clone() else {
             return Ok(false);
         };
         if self.local.state_format()? < AUDIT_FORMAT {
@@ -42,7 +42,8 @@ impl SystemChanges {
     /// them. Such a cluster predates the `minting` setting, so it gets the value `open`.
     pub async fn ensure_access_control(&self, until: Instant) -> Result<(), Error> {
         let local = &self.local;
-        if local.has_access() || !local.is_leader() || local.state_format()? < ACCESS_FORMAT {
+        if local.has_access_control() || !local.is_leader() || local.state_format()? < ACCESS_FORMAT
+        {
             return Ok(());
         }
         self.ensure_audit_log(until).await?;
@@ -68,11 +69,11 @@ impl SystemChanges {
     }
 
     /// Loads the recent cryptographic operations from the audit files, unless they are already loaded.
-    pub async fn learn_recent_uses(&self) {
-        if !self.local.knows_recent_uses() {
+    pub async fn load_recent_operations(&self) {
+        if !self.local.knows_recent_operations() {
             let (recent, files) =
                 (Arc::clone(&self.committer.recent), self.local.replica().audit());
-            drop(tokio::task::spawn_blocking(move || recent.fill(&files)).await);
+            drop(tokio::task::spawn_blocking(move || recent.load(&files)).await);
         }
     }
 
@@ -127,7 +128,7 @@ impl SystemChanges {
         if let Err(reject) = self.fits_format(&change)? {
             return Ok(Err(reject));
         }
-        let (operation, by) = (self.local.seams().operation()?, Principal::Cluster);
+        let (operation, by) = (self.local.environment().new_operation_id()?, Principal::Cluster);
         let (what, subject) = (change.name(), change.subject());
         let is_routine = change.is_routine();
         let command =
@@ -159,9 +160,9 @@ impl SystemChanges {
         if std::mem::replace(has_synced, true) {
             return Ok(log);
         }
-        Ok(match self.log_time().bring_up(until).await? {
-            Kept::Up => self.local.now(),
-            Kept::Behind => log,
+        Ok(match self.log_time().request_update(until).await? {
+            ClockUpdate::Current => self.local.now(),
+            ClockUpdate::Behind => log,
         })
     }
 
@@ -171,7 +172,7 @@ impl SystemChanges {
             return Ok(Ok(()));
         }
         let cluster = self.local.read(|view| view::cluster(view))?;
-        Ok(cluster.map_or(Ok(()), |cluster| change.fits_format(cluster.format)))
+        Ok(cluster.map_or(Ok(()), |cluster| change.check_format(cluster.format)))
     }
 }
 

@@ -51,7 +51,7 @@ impl Precondition {
 
     /// The revision that the first attempt of a change expects. The state machine compares only one
     /// revision; if it reports another that also satisfies the precondition, the change is retried.
-    pub fn first(&self) -> Option<Revision> {
+    pub fn first_guess(&self) -> Option<Revision> {
         if self.is_empty() {
             return None;
         }
@@ -76,7 +76,7 @@ mod tests {
             (None, &[17], Some(0)),
         ] {
             let condition = Precondition { any_of: any_of.map(these), none_of: these(none_of) };
-            assert_eq!(condition.first(), first.map(Revision), "{condition:?}");
+            assert_eq!(condition.first_guess(), first.map(Revision), "{condition:?}");
         }
         assert!(!Precondition::never().holds_for(Revision(1)));
         assert!(Precondition::default().holds_for(Revision(1)));

@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use model::Basis;
+use model::ReadSet;
 use model_types::{Name, Revision};
 
 use crate::Caller;
@@ -16,7 +16,7 @@ pub struct RequestProgress {
     pub leaf: Option<u64>,
     pub(crate) caller: Option<Arc<Caller>>,
     /// The read set of the latest authorization decision for a read or a change.
-    pub(crate) read_set: Option<Box<Basis>>,
+    pub(crate) read_set: Option<Box<ReadSet>>,
     pub(crate) issuer_to_refresh: Option<Name>,
     /// The request was already charged to its namespace's rate limit, so a retry is free.
     pub(crate) passed_rate_limit: bool,
@@ -61,7 +61,7 @@ impl RequestProgress {
         Arc::into_inner(self.saved_work.take()?.downcast().ok()?)
     }
 
-    pub(crate) fn last_decision(&self) -> Option<(Arc<Caller>, Basis)> {
+    pub(crate) fn last_decision(&self) -> Option<(Arc<Caller>, ReadSet)> {
         self.caller.clone().zip(self.read_set.as_deref().cloned())
     }
 }

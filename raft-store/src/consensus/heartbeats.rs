@@ -19,89 +19,89 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::consensus::leader_contact::LeaderContact;
-use crate::consensus::network::Network;
+use crate::consensus::network::RaftTransport;
 use crate::consensus::raft::Raft;
 
-pub(crate) struct Heartbeats {
+pub(crate) struct HeartbeatSender {
     pub(crate) raft: Raft,
-    pub(crate) network: Network,
+    pub(crate) network: RaftTransport,
     pub(crate) contact: Arc<LeaderContact>,
-    pub(crate) every: Duration,
+    pub(crate) period: Duration,
     /// How long the leader's lease lasts after a quorum last responded.
     pub(crate) lease: Duration,
 }
 
 /// Whether this node is the leader and, if so, whether it is in contact with a quorum.
-enum Turn {
-    Follows,
-    Leads,
+enum LeadershipStatus {
+    Follower,
+    Leader,
     /// This node is the leader, but no quorum has responded within the lease.
-    Unheard(Voters),
+    QuorumLost(VoterSets),
 }
 
 /// The voter sets, each of which must supply a majority for a quorum, and this node's own ID.
-struct Voters {
+struct VoterSets {
     me: u64,
     sets: Vec<BTreeSet<u64>>,
 }
 
-impl Heartbeats {
+impl HeartbeatSender {
     /// Sends heartbeats whenever this node is the leader, until Raft stops.
-    pub(crate) async fn keep(self) {
-        let mut ticks = interval(self.every);
+    pub(crate) async fn run(self) {
+        let mut ticks = interval(self.period);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // The last time this node was a follower or reached a quorum with a probe.
-        let mut heard = Instant::now();
+        let mut last_contact = Instant::now();
         loop {
             ticks.tick().await;
-            let Some(turn) = self.turn(heard) else { return };
-            let is_heard = match &turn {
-                Turn::Follows | Turn::Leads => true,
-                Turn::Unheard(voters) => {
-                    self.network.silent.store(true, Ordering::Relaxed);
-                    self.reaches(voters).await
+            let Some(status) = self.leadership_status(last_contact) else { return };
+            let has_quorum = match &status {
+                LeadershipStatus::Follower | LeadershipStatus::Leader => true,
+                LeadershipStatus::QuorumLost(voters) => {
+                    self.network.heartbeats_paused.store(true, Ordering::Relaxed);
+                    self.probe_quorum(voters).await
                 }
             };
-            self.network.silent.store(!is_heard, Ordering::Relaxed);
-            if is_heard && !matches!(turn, Turn::Leads) {
-                heard = Instant::now();
+            self.network.heartbeats_paused.store(!has_quorum, Ordering::Relaxed);
+            if has_quorum && !matches!(status, LeadershipStatus::Leader) {
+                last_contact = Instant::now();
             }
-            let leads = !matches!(turn, Turn::Follows);
-            if leads && is_heard && self.raft.trigger().heartbeat().await.is_err() {
+            let leads = !matches!(status, LeadershipStatus::Follower);
+            if leads && has_quorum && self.raft.trigger().heartbeat().await.is_err() {
                 return;
             }
         }
     }
 
     /// Returns this node's leadership status, or `None` if Raft has stopped.
-    fn turn(&self, heard: Instant) -> Option<Turn> {
+    fn leadership_status(&self, last_contact: Instant) -> Option<LeadershipStatus> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.running_state.as_ref().ok()?;
         if !metrics.state.is_leader() {
-            return Some(Turn::Follows);
+            return Some(LeadershipStatus::Follower);
         }
-        let silence = self.contact.silence(&metrics).unwrap_or(Duration::MAX);
-        if silence.min(heard.elapsed()) <= self.lease {
-            return Some(Turn::Leads);
+        let silence = self.contact.time_since_contact(&metrics).unwrap_or(Duration::MAX);
+        if silence.min(last_contact.elapsed()) <= self.lease {
+            return Some(LeadershipStatus::Leader);
         }
         let sets = metrics.membership_config.membership().get_joint_config().clone();
-        Some(Turn::Unheard(Voters { me: metrics.id, sets }))
+        Some(LeadershipStatus::QuorumLost(VoterSets { me: metrics.id, sets }))
     }
 
-    async fn reaches(&self, Voters { me, sets }: &Voters) -> bool {
-        let mut asked = JoinSet::new();
+    async fn probe_quorum(&self, VoterSets { me, sets }: &VoterSets) -> bool {
+        let mut probes = JoinSet::new();
         for voter in sets.iter().flatten().copied().collect::<BTreeSet<_>>() {
             let (network, lease, is_me) = (self.network.clone(), self.lease, voter == *me);
-            asked.spawn(async move {
-                let answers = is_me || network.ask_storage(voter, lease).await.is_some();
+            probes.spawn(async move {
+                let answers = is_me || network.request_disk_status(voter, lease).await.is_some();
                 answers.then_some(voter)
             });
         }
-        let mut there = BTreeSet::new();
-        while let Some(answer) = asked.join_next().await {
-            there.extend(answer.ok().flatten());
-            if sets.iter().all(|set| set.intersection(&there).count() > set.len() / 2) {
+        let mut reachable = BTreeSet::new();
+        while let Some(answer) = probes.join_next().await {
+            reachable.extend(answer.ok().flatten());
+            if sets.iter().all(|set| set.intersection(&reachable).count() > set.len() / 2) {
                 return true;
             }
         }

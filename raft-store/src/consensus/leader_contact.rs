@@ -15,14 +15,14 @@ use tokio::time::Instant;
 use crate::types::TypeConfig;
 
 #[derive(Debug, Default)]
-pub(crate) struct LeaderContact(Mutex<Times>);
+pub(crate) struct LeaderContact(Mutex<ContactTimes>);
 
 #[derive(Debug, Default)]
-struct Times {
+struct ContactTimes {
     /// The sender and arrival time of the last message from a leader.
     message: Option<(NodeId, Instant)>,
     /// The last time this node knew of a live leader.
-    led: Option<Instant>,
+    leader_seen: Option<Instant>,
 }
 
 impl LeaderContact {
@@ -33,17 +33,17 @@ impl LeaderContact {
 
     /// Records that the cluster has a live leader right now.
     pub(crate) fn record_leader(&self) {
-        self.times().led = Some(Instant::now());
+        self.times().leader_seen = Some(Instant::now());
     }
 
     /// Returns the time since this node last knew of a live leader, or `None` if it never has.
-    pub(crate) fn led_ago(&self) -> Option<Duration> {
-        self.times().led.map(|at| at.elapsed())
+    pub(crate) fn time_since_leader(&self) -> Option<Duration> {
+        self.times().leader_seen.map(|at| at.elapsed())
     }
 
     /// Returns the time since the current leader's last message or, if this node is the leader,
     /// since a quorum last responded. Returns `None` if there has been no such contact.
-    pub(crate) fn silence(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
+    pub(crate) fn time_since_contact(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
         let leader = metrics.current_leader?;
         if leader != metrics.id {
             let message = self.times().message.filter(|(from, _)| from.0 == leader);
@@ -57,7 +57,7 @@ impl LeaderContact {
         metrics.last_quorum_acked.map(|at| at.elapsed())
     }
 
-    fn times(&self) -> MutexGuard<'_, Times> {
+    fn times(&self) -> MutexGuard<'_, ContactTimes> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

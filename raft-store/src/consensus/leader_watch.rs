@@ -12,22 +12,22 @@ use tokio::time::{Instant, timeout};
 use crate::consensus::leader_contact::LeaderContact;
 use crate::consensus::raft::Raft;
 use crate::disk_budget::DiskBudget;
-use crate::fatal::Fatal;
+use crate::fatal::FatalSignal;
 
 /// The term and its leader, if one is known.
-pub(crate) type Leader = Option<(u64, NodeId)>;
+pub(crate) type CurrentLeader = Option<(u64, NodeId)>;
 
 pub(crate) struct LeaderWatch {
     pub(crate) raft: Raft,
-    pub(crate) leader: watch::Sender<Leader>,
+    pub(crate) leader: watch::Sender<CurrentLeader>,
     pub(crate) contact: Arc<LeaderContact>,
     /// After this long without contact, the leader is reported as unknown.
-    pub(crate) silence_max: Duration,
+    pub(crate) contact_timeout: Duration,
     /// The disk budget, whose voter list this task updates when membership or leadership changes.
     pub(crate) budget: Arc<DiskBudget>,
-    pub(crate) fatal: Fatal,
+    pub(crate) fatal: FatalSignal,
     /// Whether the replica is shutting down.
-    pub(crate) ending: Arc<AtomicBool>,
+    pub(crate) shutting_down: Arc<AtomicBool>,
 }
 
 impl LeaderWatch {
@@ -35,7 +35,7 @@ impl LeaderWatch {
         let mut metrics = self.raft.metrics();
         // The leader that openraft reports, and since when. A new leader gets a grace period to
         // send its first message.
-        let mut named = (None, Instant::now());
+        let mut reported = (None, Instant::now());
         loop {
             let (now, running) = {
                 let metrics = metrics.borrow_and_update();
@@ -46,12 +46,12 @@ impl LeaderWatch {
                     self.budget.voters().follow();
                 }
                 let leader = metrics.current_leader.map(|id| (metrics.current_term, NodeId(id)));
-                if named.0 != leader {
-                    named = (leader, Instant::now());
+                if reported.0 != leader {
+                    reported = (leader, Instant::now());
                 }
-                let silence = self.contact.silence(&metrics);
-                let silence = silence.unwrap_or(Duration::MAX).min(named.1.elapsed());
-                (leader.filter(|_| silence < self.silence_max), metrics.running_state.clone())
+                let silence = self.contact.time_since_contact(&metrics);
+                let silence = silence.unwrap_or(Duration::MAX).min(reported.1.elapsed());
+                (leader.filter(|_| silence < self.contact_timeout), metrics.running_state.clone())
             };
             if let Err(error) = running {
                 if !matches!(error, openraft::errors::Fatal::Stopped) {
@@ -65,12 +65,12 @@ impl LeaderWatch {
             self.leader.send_if_modified(|before| std::mem::replace(before, now) != now);
             // openraft's metrics do not change when a leader goes silent, so also recheck on a
             // timer.
-            match timeout(self.silence_max / 8, metrics.changed()).await {
+            match timeout(self.contact_timeout / 8, metrics.changed()).await {
                 Ok(Ok(())) | Err(_) => {}
                 // The metrics channel closed without an error. Outside shutdown, that means
                 // openraft panicked.
                 Ok(Err(_)) => {
-                    if !self.ending.load(Ordering::Relaxed) {
+                    if !self.shutting_down.load(Ordering::Relaxed) {
                         self.fatal.raise("raft has panicked");
                     }
                     break;

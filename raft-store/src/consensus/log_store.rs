@@ -8,7 +8,7 @@ use std::sync::Arc;
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 
-use crate::state::Store;
+use crate::state::StateStore;
 use crate::storage::codec::{decode, encode};
 use crate::storage::completion::completion;
 use crate::types::{Entry, LogId, Payload, TypeConfig, Vote, log_id};
@@ -24,17 +24,17 @@ pub(crate) struct LogStore {
     log: wal::Log,
     /// The state store, whose durable index is checked before each log purge. `None` in tests of
     /// the log alone.
-    store: Option<Arc<Store>>,
+    store: Option<Arc<StateStore>>,
 }
 
 impl LogStore {
-    pub(crate) fn new(log: wal::Log, store: Option<Arc<Store>>) -> Self {
+    pub(crate) fn new(log: wal::Log, store: Option<Arc<StateStore>>) -> Self {
         Self { log, store }
     }
 
     /// Ensures that the state is durable up to `upto` before the log is purged that far, flushing
     /// it if necessary.
-    async fn check_held(&self, upto: u64) -> io::Result<()> {
+    async fn ensure_state_durable(&self, upto: u64) -> io::Result<()> {
         let Some(store) = &self.store else { return Ok(()) };
         if store.durable_index() < upto {
             store.flush().await?;
@@ -140,9 +140,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        self.check_held(upto.index()).await?;
+        self.ensure_state_durable(upto.index()).await?;
         let (done, written) = completion();
-        let purged = wal::Purged {
+        let purged = wal::PurgePoint {
             index: upto.index(),
             term: **upto.committed_leader_id(),
             note: Vec::new(),

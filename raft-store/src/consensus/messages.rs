@@ -7,13 +7,13 @@ use model_types::NodeId;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use serde::{Deserialize, Serialize};
 
-use crate::fencing::promises::Promised;
+use crate::fencing::promises::PeerPromises;
 use crate::types::{LogId, SnapshotMeta, TypeConfig, Vote};
 
 /// A request on the `Raft` channel. Variants are encoded by position, so add new ones only at the
 /// end.
 #[derive(Deserialize, Serialize)]
-pub(crate) enum Message {
+pub(crate) enum RaftMessage {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<TypeConfig>),
     PreVote(VoteRequest<TypeConfig>),
@@ -25,18 +25,18 @@ pub(crate) enum Message {
     Promised,
     /// Reports the votes and acknowledgements that the sender has seen from the receiver. The
     /// response says whether the receiver still has them on disk; if not, it fences itself.
-    Remind(Promised),
+    CheckPromises(PeerPromises),
     /// Asks for the metadata and size of the receiver's newest snapshot, if it has one.
-    Offer,
+    SnapshotOffer,
     /// Requests a chunk of a snapshot file. An empty response marks the end of the file.
-    Part(Part),
+    SnapshotPart(SnapshotPart),
     /// Asks the leader to confirm its leadership with a quorum.
-    Leads,
+    LeaderConfirmation,
 }
 
 /// A leader's response once a quorum has freshly confirmed its leadership.
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct Leads {
+pub(crate) struct LeaderConfirmation {
     pub(crate) vote: Vote,
     /// The last entry in the leader's log.
     pub(crate) last: LogId,
@@ -52,14 +52,14 @@ pub(crate) struct SnapshotHeader {
 
 /// Describes a snapshot that a peer can download.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub(crate) struct Offer {
+pub(crate) struct SnapshotOffer {
     pub(crate) meta: SnapshotMeta,
     pub(crate) bytes: u64,
 }
 
 /// A request for the chunk of a snapshot file that starts at `offset`.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
-pub(crate) struct Part {
+pub(crate) struct SnapshotPart {
     pub(crate) snapshot: Option<LogId>,
     pub(crate) offset: u64,
 }

@@ -20,23 +20,23 @@ use openraft::raft::{
 use openraft::{AnyError, OptionalSend};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
-use transport::{CallError, Lane, Pace, Peers, Refusal};
+use transport::{CallError, Channel, PeerRejection, Peers, UploadTimeouts};
 
-use crate::config::Addresses;
-use crate::consensus::messages::{Message, SnapshotHeader};
+use crate::config::AddressBook;
+use crate::consensus::messages::{RaftMessage, SnapshotHeader};
 use crate::consensus::piggyback;
-use crate::consensus::successor::Successor;
-use crate::disk_budget::{DiskBudget, Storage};
+use crate::consensus::successor::TransferTarget;
+use crate::disk_budget::{DiskBudget, DiskStatus};
 use crate::fencing::durable_state::DurableState;
-use crate::fencing::fence::Doubts;
-use crate::fencing::invalid_messages::Disbelief;
-use crate::fencing::promises::Promises;
+use crate::fencing::fence::FenceState;
+use crate::fencing::invalid_messages::InvalidMessageMonitor;
+use crate::fencing::promises::PromiseTracker;
 use crate::fencing::validation::check_term;
 use crate::metrics::{FENCED_MEMBERS, SNAPSHOT_SENDS};
-use crate::snapshots::{Built, SnapshotDirectory, SnapshotFile};
+use crate::snapshots::{RaftSnapshot, SnapshotDirectory, SnapshotFile};
 use crate::storage::codec::{decode, encode};
-use crate::storage::files::Stream;
-use crate::storage::files::in_background;
+use crate::storage::files::FileReader;
+use crate::storage::files::run_blocking;
 use crate::types::{TypeConfig, Vote};
 
 /// The minimum timeout for an `AppendEntries` RPC that carries entries. openraft allows only one
@@ -44,73 +44,78 @@ use crate::types::{TypeConfig, Vote};
 /// dead follower is detected by its broken connection instead.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
-pub(crate) const PACE: Pace = Pace {
+pub(crate) const SNAPSHOT_TIMEOUTS: UploadTimeouts = UploadTimeouts {
     chunk: Duration::from_secs(10),
     // The timeout is long because the receiver verifies and installs the whole snapshot before it
     // responds.
-    answer: Duration::from_mins(5),
+    response: Duration::from_mins(5),
 };
 
 #[derive(Clone)]
-pub(crate) struct Network {
+pub(crate) struct RaftTransport {
     pub(crate) peers: Peers,
-    pub(crate) addresses: Arc<dyn Addresses>,
+    pub(crate) addresses: Arc<dyn AddressBook>,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
     pub(crate) budget: Arc<DiskBudget>,
-    pub(crate) promises: Arc<Promises>,
+    pub(crate) promises: Arc<PromiseTracker>,
     pub(crate) durable: DurableState,
-    pub(crate) doubts: Arc<Doubts>,
-    pub(crate) disbelief: Arc<Disbelief>,
-    pub(crate) successor: Arc<Successor>,
+    pub(crate) fence_state: Arc<FenceState>,
+    pub(crate) invalid_messages: Arc<InvalidMessageMonitor>,
+    pub(crate) successor: Arc<TransferTarget>,
     pub(crate) withdrawn: Arc<AtomicBool>,
     /// Entries below this index are no longer replicated. A follower that needs them gets a
     /// snapshot.
-    pub(crate) cut_below: Arc<AtomicU64>,
+    pub(crate) min_send_index: Arc<AtomicU64>,
     /// Set while this node is a leader that cannot reach a quorum. No heartbeats are sent, so that
     /// followers can elect another leader.
-    pub(crate) silent: Arc<AtomicBool>,
+    pub(crate) heartbeats_paused: Arc<AtomicBool>,
 }
 
-impl Network {
+impl RaftTransport {
     /// Requests a member's disk status. Returns `None` if the call fails or the member's release
     /// does not support it.
-    pub(crate) async fn ask_storage(&self, target: u64, within: Duration) -> Option<Storage> {
-        let connection = Connection { network: self.clone(), target };
-        connection.call(&Message::Storage, within).await.ok()
+    pub(crate) async fn request_disk_status(
+        &self,
+        target: u64,
+        within: Duration,
+    ) -> Option<DiskStatus> {
+        let connection = RaftClient { network: self.clone(), target };
+        connection.call(&RaftMessage::Storage, within).await.ok()
     }
 }
 
-pub(crate) struct Connection {
-    network: Network,
+pub(crate) struct RaftClient {
+    network: RaftTransport,
     target: u64,
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Connection;
+impl RaftNetworkFactory<TypeConfig> for RaftTransport {
+    type Network = RaftClient;
 
-    async fn new_client(&mut self, target: u64, (): &()) -> Connection {
-        Connection { network: self.clone(), target }
+    async fn new_client(&mut self, target: u64, (): &()) -> RaftClient {
+        RaftClient { network: self.clone(), target }
     }
 }
 
 type CallResult<T> = Result<T, RPCError<TypeConfig>>;
 
-impl Connection {
+impl RaftClient {
     async fn call<T: DeserializeOwned>(
         &self,
-        message: &Message,
+        message: &RaftMessage,
         within: Duration,
     ) -> CallResult<T> {
         // A fenced node sends no Raft RPCs, except to transfer its leadership away.
-        if !matches!(message, Message::TransferLeader(_)) {
-            self.check_undoubted()?;
+        if !matches!(message, RaftMessage::TransferLeader(_)) {
+            self.check_not_fenced()?;
         }
         let deadline = Instant::now() + within;
         let address = self.address()?;
         let request = Bytes::from(encode(message));
-        let called = self.network.peers.call(self.target, &address, Lane::Raft, request, deadline);
+        let called =
+            self.network.peers.call(self.target, &address, Channel::Raft, request, deadline);
         let answer = called.await.map_err(|error| {
-            if matches!(error, CallError::Refused(Refusal::StorageFull)) {
+            if matches!(error, CallError::Rejected(PeerRejection::StorageFull)) {
                 self.network.budget.voters().report_full(self.target);
             }
             rpc_error(&error)
@@ -126,13 +131,13 @@ impl Connection {
     /// never reports a conflict below its match index (it would retry forever, or fail an
     /// assertion). Its earlier acknowledgements still count, like those of a dead member. The
     /// member is told what it lacks, and fences itself until it has recovered those entries.
-    async fn check_fence(&self, within: Duration) -> CallResult<()> {
+    async fn check_not_blocked(&self, within: Duration) -> CallResult<()> {
         let (promises, node) = (&self.network.promises, NodeId(self.target));
-        if !promises.is_fenced(node) {
+        if !promises.is_blocked(node) {
             return Ok(());
         }
-        if self.call::<bool>(&Message::Remind(promises.of(node)), within).await? {
-            promises.acquit(node);
+        if self.call::<bool>(&RaftMessage::CheckPromises(promises.get(node)), within).await? {
+            promises.unblock_and_reset(node);
             return Ok(());
         }
         Err(self.lost_entries())
@@ -140,9 +145,9 @@ impl Connection {
 
     /// Rejects a response with an implausibly high term, because Raft adopts terms from responses
     /// as well as from requests.
-    fn believe(&self, told: &Vote, own: &Vote) -> CallResult<()> {
-        check_term(told, own.leader_id().term).map_err(|why| {
-            self.network.disbelief.record(NodeId(self.target), why);
+    fn validate_term(&self, peer_vote: &Vote, own: &Vote) -> CallResult<()> {
+        check_term(peer_vote, own.leader_id().term).map_err(|why| {
+            self.network.invalid_messages.record(NodeId(self.target), why);
             Unreachable::new(&why).into()
         })
     }
@@ -154,8 +159,8 @@ impl Connection {
 
     /// Fails if this node is fenced. It must then act neither as candidate nor as leader, because
     /// both count themselves towards a quorum.
-    fn check_undoubted(&self) -> CallResult<()> {
-        if self.network.doubts.is_open() {
+    fn check_not_fenced(&self) -> CallResult<()> {
+        if self.network.fence_state.is_fenced() {
             return Err(Unreachable::new(&AnyError::error("this node is fenced")).into());
         }
         Ok(())
@@ -173,7 +178,7 @@ impl Connection {
     }
 }
 
-impl RaftNetworkV2<TypeConfig> for Connection {
+impl RaftNetworkV2<TypeConfig> for RaftClient {
     type SnapshotData = SnapshotFile;
 
     async fn append_entries(
@@ -181,13 +186,13 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         mut request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> CallResult<AppendEntriesResponse<TypeConfig>> {
-        if request.entries.is_empty() && self.network.silent.load(Ordering::Relaxed) {
+        if request.entries.is_empty() && self.network.heartbeats_paused.load(Ordering::Relaxed) {
             let what =
                 AnyError::error("heartbeats are paused because this leader cannot reach a quorum");
             return Err(Unreachable::new(&what).into());
         }
-        self.check_fence(option.hard_ttl()).await?;
-        let cut_below = self.network.cut_below.load(Ordering::Relaxed);
+        self.check_not_blocked(option.hard_ttl()).await?;
+        let cut_below = self.network.min_send_index.load(Ordering::Relaxed);
         if request.entries.last().is_some_and(|last| last.log_id.index() < cut_below) {
             // The error makes openraft replan. It then sends a snapshot instead of entries that are
             // due to be purged.
@@ -208,10 +213,12 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         request.leader_commit = self.network.durable.durable_up_to(request.leader_commit);
         let (vote, before, committed) = (request.vote, request.prev_log_id, request.leader_commit);
         let last = request.entries.last().map(|entry| entry.log_id).or(before);
-        let answer = self.call(&Message::Append(request), within).await?;
+        let answer = self.call(&RaftMessage::Append(request), within).await?;
         let (promises, node) = (&self.network.promises, NodeId(self.target));
         match (&answer, before) {
-            (AppendEntriesResponse::Success, _) => promises.accepted(node, &vote, last, committed),
+            (AppendEntriesResponse::Success, _) => {
+                promises.record_ack(node, &vote, last, committed)
+            }
             (AppendEntriesResponse::PartialSuccess(taken), _)
                 if !(before..=last).contains(taken) =>
             {
@@ -219,12 +226,12 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 return Err(Unreachable::new(&what).into());
             }
             (AppendEntriesResponse::PartialSuccess(last), _) => {
-                promises.accepted(node, &vote, *last, committed);
+                promises.record_ack(node, &vote, *last, committed);
             }
             (AppendEntriesResponse::Conflict, Some(before))
                 if !promises.may_lack(node, &vote, &before) =>
             {
-                promises.fence(node);
+                promises.block(node);
                 FENCED_MEMBERS.inc();
                 tracing::error!(
                     %node,
@@ -233,7 +240,9 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 );
                 return Err(self.lost_entries());
             }
-            (AppendEntriesResponse::HigherVote(told), _) => self.believe(told, &vote)?,
+            (AppendEntriesResponse::HigherVote(peer_vote), _) => {
+                self.validate_term(peer_vote, &vote)?
+            }
             (AppendEntriesResponse::Conflict, _) => {}
         }
         Ok(answer)
@@ -250,7 +259,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             + Unpin
             + 'static,
     {
-        stream_append_sequential(self, Box::pin(piggyback::commits(input)), option)
+        stream_append_sequential(self, Box::pin(piggyback::coalesce_commits(input)), option)
     }
 
     async fn vote(
@@ -259,12 +268,13 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         option: RPCOption,
     ) -> CallResult<VoteResponse<TypeConfig>> {
         let (node, own) = (NodeId(self.target), request.vote);
-        self.check_fence(option.hard_ttl()).await?;
-        let answer: VoteResponse<_> = self.call(&Message::Vote(request), option.hard_ttl()).await?;
-        self.believe(&answer.vote, &own)?;
+        self.check_not_blocked(option.hard_ttl()).await?;
+        let answer: VoteResponse<_> =
+            self.call(&RaftMessage::Vote(request), option.hard_ttl()).await?;
+        self.validate_term(&answer.vote, &own)?;
         // Whether or not the vote was granted, the response carries the vote that the peer has
         // persisted.
-        self.network.promises.voted(node, &answer.vote);
+        self.network.promises.record_vote(node, &answer.vote);
         Ok(answer)
     }
 
@@ -274,33 +284,34 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> CallResult<VoteResponse<TypeConfig>> {
-        self.check_fence(option.hard_ttl()).await?;
+        self.check_not_blocked(option.hard_ttl()).await?;
         let own = request.vote;
         let answer: VoteResponse<_> =
-            self.call(&Message::PreVote(request), option.hard_ttl()).await?;
-        self.believe(&answer.vote, &own)?;
+            self.call(&RaftMessage::PreVote(request), option.hard_ttl()).await?;
+        self.validate_term(&answer.vote, &own)?;
         Ok(answer)
     }
 
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Built,
+        snapshot: RaftSnapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        self.check_undoubted()?;
-        self.check_fence(PACE.chunk).await?;
+        self.check_not_fenced()?;
+        self.check_not_blocked(SNAPSHOT_TIMEOUTS.chunk).await?;
         let address = self.address()?;
         let last = snapshot.meta.last_log_id;
         // Keep this handle until the upload ends. Otherwise snapshot cleanup may truncate the file
         // while it is being sent.
         let source = snapshot.snapshot;
         let (snapshots, path) = (Arc::clone(&self.network.snapshots), source.path.clone());
-        let file = in_background(move || Stream::over(snapshots.disk().open(&path)?)).await;
+        let file = run_blocking(move || FileReader::new(snapshots.disk().open(&path)?)).await;
         let file = file.map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
         let header = Bytes::from(encode(&SnapshotHeader { vote, meta: snapshot.meta }));
-        let sent = self.network.peers.send(self.target, &address, header, chunks(file), PACE);
+        let sent =
+            self.network.peers.send(self.target, &address, header, chunks(file), SNAPSHOT_TIMEOUTS);
         let sent = tokio::select! {
             closed = cancel => Err(closed.into()),
             answer = sent => {
@@ -308,9 +319,9 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 SNAPSHOT_SENDS.inc();
                 let answer: SnapshotResponse<TypeConfig> = decode(&answer)
                     .map_err(|error| StreamingError::Unreachable(Unreachable::new(&error)))?;
-                self.believe(&answer.vote, &vote)?;
+                self.validate_term(&answer.vote, &vote)?;
                 if answer.vote.leader_id() == vote.leader_id() {
-                    self.network.promises.holds(NodeId(self.target), last);
+                    self.network.promises.record_committed(NodeId(self.target), last);
                 }
                 Ok(answer)
             }
@@ -324,15 +335,15 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> CallResult<TransferLeaderResponse<TypeConfig>> {
-        self.network.successor.name(&request);
-        self.call(&Message::TransferLeader(request), option.hard_ttl()).await
+        self.network.successor.record(&request);
+        self.call(&RaftMessage::TransferLeader(request), option.hard_ttl()).await
     }
 }
 
-fn chunks(file: Stream) -> impl futures_util::Stream<Item = io::Result<Bytes>> + Send {
+fn chunks(file: FileReader) -> impl futures_util::Stream<Item = io::Result<Bytes>> + Send {
     futures_util::stream::unfold(Some(file), |file| async move {
         let mut file = file?;
-        match in_background(move || file.piece().map(|chunk| (chunk, file))).await {
+        match run_blocking(move || file.read_chunk().map(|chunk| (chunk, file))).await {
             Ok((chunk, _)) if chunk.is_empty() => None,
             Ok((chunk, file)) => Some((Ok(chunk.into()), Some(file))),
             Err(error) => Some((Err(error), None)),
@@ -344,7 +355,7 @@ fn chunks(file: Stream) -> impl futures_util::Stream<Item = io::Result<Bytes>> +
 /// immediately after `Network`.
 fn rpc_error(error: &CallError) -> RPCError<TypeConfig> {
     match error {
-        CallError::NotSent(_) | CallError::Refused(_) => {
+        CallError::NotSent(_) | CallError::Rejected(_) => {
             RPCError::Unreachable(Unreachable::new(error))
         }
         CallError::Unknown(_) => RPCError::Network(NetworkError::new(error)),

@@ -25,25 +25,25 @@ type Request = AppendEntriesRequest<TypeConfig>;
 /// An RPC with at least this many command bytes indicates that the leader is under load.
 const BUSY_BYTES: usize = 1 << 10;
 /// How long a commit index update waits for entries to piggyback on.
-const WAIT: Duration = Duration::from_millis(10);
+const PIGGYBACK_WAIT: Duration = Duration::from_millis(10);
 /// Under load, the commit index sent to a follower advances at most once per this interval.
-const SAME_COMMIT: Duration = Duration::from_millis(100);
+const COMMIT_UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(crate) fn commits(
+pub(crate) fn coalesce_commits(
     requests: impl Stream<Item = Request> + Unpin,
 ) -> impl Stream<Item = Request> {
     // Under load, the stream's state holds the commit index being sent and when it last advanced.
-    stream::unfold((requests.fuse(), None), |(mut requests, named)| async move {
+    stream::unfold((requests.fuse(), None), |(mut requests, last_sent)| async move {
         let mut request = requests.next().await?;
-        if named.is_some()
+        if last_sent.is_some()
             && request.entries.is_empty()
-            && let Ok(Some(next)) = timeout(WAIT, requests.next()).await
+            && let Ok(Some(next)) = timeout(PIGGYBACK_WAIT, requests.next()).await
         {
             request = next;
         }
         let is_busy = request.entries.iter().map(bytes).sum::<usize>() >= BUSY_BYTES;
-        let (commit, since) = named
-            .filter(|(_, since): &(_, Instant)| is_busy && since.elapsed() < SAME_COMMIT)
+        let (commit, since) = last_sent
+            .filter(|(_, since): &(_, Instant)| is_busy && since.elapsed() < COMMIT_UPDATE_INTERVAL)
             .unwrap_or_else(|| (request.leader_commit, Instant::now()));
         request.leader_commit = commit;
         Some((request, (requests, is_busy.then_some((commit, since)))))
@@ -79,18 +79,22 @@ mod tests {
             tokio::time::advance(round_trip).await;
             index_of(request.leader_commit.as_ref())
         };
-        commits(made).then(send).take_until(tokio::time::sleep(SAME_COMMIT * 9)).collect().await
+        coalesce_commits(made)
+            .then(send)
+            .take_until(tokio::time::sleep(COMMIT_UPDATE_INTERVAL * 9))
+            .collect()
+            .await
     }
 
     #[tokio::test(start_paused = true)]
     async fn only_a_commit_between_busy_requests_is_left_out() {
         let made = [0, 9, 0, BUSY_BYTES, 0, BUSY_BYTES, BUSY_BYTES, 0];
-        assert_eq!(sent(&made, SAME_COMMIT).await, [0, 1, 2, 3, 5, 6, 7]);
+        assert_eq!(sent(&made, COMMIT_UPDATE_INTERVAL).await, [0, 1, 2, 3, 5, 6, 7]);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn busy_requests_name_one_commit_for_a_while_and_others_the_newest() {
-        let (busy, round_trip) = (BUSY_BYTES, SAME_COMMIT * 2 / 5);
+    async fn commit_index_is_coalesced_only_under_load() {
+        let (busy, round_trip) = (BUSY_BYTES, COMMIT_UPDATE_INTERVAL * 2 / 5);
         assert_eq!(sent(&[busy; 7], round_trip).await, [0, 0, 0, 3, 3, 3, 6]);
         assert_eq!(sent(&[busy, busy, 9, busy, busy, 0], round_trip).await, [0, 0, 2, 3, 3, 5]);
     }

@@ -63,10 +63,10 @@ pub(crate) fn read_index(within: Duration) -> LinearizerOption {
 /// of it.
 pub(crate) async fn skip_to_term(raft: &Raft, term: u64) -> io::Result<()> {
     /// An ID that no node has, because node IDs start at 1.
-    const NOBODY: u64 = 0;
+    const NO_NODE: u64 = 0;
     // Build the vote request so that neither a leader's lease nor the log up-to-date check can
     // reject it.
-    let (vote, last_log_id) = (Vote::new(term, NOBODY), Some(log_id(term, 0)));
+    let (vote, last_log_id) = (Vote::new(term, NO_NODE), Some(log_id(term, 0)));
     let request = VoteRequest { vote, last_log_id, leadership_transfer: true };
     raft.vote(request).await.map(drop).map_err(io::Error::other)
 }

@@ -17,11 +17,11 @@ pub(crate) struct Readiness {
 
 /// A replica's current log positions and role.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Progress {
+pub(crate) struct LogProgress {
     pub(crate) applied: u64,
     /// The current last log index. It decreases if a leader truncates uncommitted entries.
     pub(crate) last: u64,
-    pub(crate) leads: bool,
+    pub(crate) is_leader: bool,
 }
 
 impl Readiness {
@@ -34,14 +34,14 @@ impl Readiness {
         let _ = self.committed.set(committed);
     }
 
-    pub(crate) fn is_reached(&self, now: Progress) -> bool {
+    pub(crate) fn is_reached(&self, now: LogProgress) -> bool {
         if self.reached.load(Ordering::Relaxed) {
             return true;
         }
         // A leader receives no commit index and needs none: its own log has every committed entry.
         let committed = match self.committed.get() {
             Some(committed) => *committed,
-            None if now.leads => 0,
+            None if now.is_leader => 0,
             None => return false,
         };
         let reached = now.applied >= self.opened_at.min(now.last).max(committed);
@@ -53,12 +53,12 @@ impl Readiness {
 mod tests {
     use super::*;
 
-    fn at(applied: u64, last: u64) -> Progress {
-        Progress { applied, last, leads: false }
+    fn at(applied: u64, last: u64) -> LogProgress {
+        LogProgress { applied, last, is_leader: false }
     }
 
     #[test]
-    fn a_replica_is_back_when_it_has_what_it_had_and_what_it_was_told() {
+    fn ready_after_applying_own_log_and_first_commit_index() {
         let readiness = Readiness::new(10);
         assert!(!readiness.is_reached(at(10, 10)), "no leader has sent its commit index");
         readiness.record_commit(12);
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_leader_truncated_is_not_waited_for() {
+    fn truncated_entries_are_not_awaited() {
         let readiness = Readiness::new(10);
         readiness.record_commit(7);
         assert!(!readiness.is_reached(at(7, 10)));
@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn a_leader_waits_for_its_own_log() {
-        let leads = |applied| Progress { leads: true, ..at(applied, 11) };
+        let leads = |applied| LogProgress { is_leader: true, ..at(applied, 11) };
         let readiness = Readiness::new(10);
         assert!(!readiness.is_reached(leads(9)));
         assert!(readiness.is_reached(leads(10)));

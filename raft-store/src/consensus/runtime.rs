@@ -10,7 +10,7 @@ use tokio::runtime::{Builder, Handle, Runtime};
 const THREADS: usize = 2;
 
 /// How long [`RaftRuntime::join`] waits for tasks that still write files.
-const JOIN_MAX: Duration = Duration::from_secs(10);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Owns Raft's runtime. Dropping it shuts the threads down without waiting, so it is safe to drop
 /// in async code.
@@ -18,7 +18,7 @@ const JOIN_MAX: Duration = Duration::from_secs(10);
 pub(crate) struct RaftRuntime {
     runtime: Mutex<Option<Runtime>>,
     handle: Handle,
-    ending: Arc<AtomicBool>,
+    shutting_down: Arc<AtomicBool>,
 }
 
 impl RaftRuntime {
@@ -29,7 +29,7 @@ impl RaftRuntime {
             .enable_all()
             .build()?;
         let handle = runtime.handle().clone();
-        Ok(Self { runtime: Mutex::new(Some(runtime)), handle, ending: Arc::default() })
+        Ok(Self { runtime: Mutex::new(Some(runtime)), handle, shutting_down: Arc::default() })
     }
 
     pub(crate) fn handle(&self) -> Handle {
@@ -37,33 +37,34 @@ impl RaftRuntime {
     }
 
     /// Returns a flag that is set when the runtime begins to shut down.
-    pub(crate) fn ending(&self) -> Arc<AtomicBool> {
-        Arc::clone(&self.ending)
+    pub(crate) fn shutting_down(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.shutting_down)
     }
 
-    pub(crate) fn end(&self) {
+    pub(crate) fn shut_down(&self) {
         if let Some(runtime) = self.take() {
             runtime.shutdown_background();
         }
     }
 
-    /// Shuts the runtime down, waiting up to `JOIN_MAX` for running tasks such as a snapshot build.
+    /// Shuts the runtime down, waiting up to `SHUTDOWN_TIMEOUT` for running tasks such as a snapshot build.
     pub(crate) fn join(&self) {
         if let Some(runtime) = self.take() {
             #[expect(clippy::disallowed_methods, reason = "it is joined on the spot")]
-            let ended = std::thread::spawn(move || runtime.shutdown_timeout(JOIN_MAX)).join();
+            let ended =
+                std::thread::spawn(move || runtime.shutdown_timeout(SHUTDOWN_TIMEOUT)).join();
             ended.expect("shutting a runtime down does not panic");
         }
     }
 
     fn take(&self) -> Option<Runtime> {
-        self.ending.store(true, Ordering::Relaxed);
+        self.shutting_down.store(true, Ordering::Relaxed);
         self.runtime.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 }
 
 impl Drop for RaftRuntime {
     fn drop(&mut self) {
-        self.end();
+        self.shut_down();
     }
 }

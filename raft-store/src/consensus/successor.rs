@@ -16,21 +16,23 @@ use crate::types::{TypeConfig, Vote};
 pub(crate) const SUCCESSOR_FORMAT: u16 = 4;
 /// How long a voter waits for the leader's transfer announcement, which can arrive after the
 /// target's vote request.
-const OVERTAKEN: Duration = Duration::from_millis(100);
+const ANNOUNCEMENT_WAIT: Duration = Duration::from_millis(100);
 
 /// Holds the vote that the target of a leadership transfer is expected to request.
 #[derive(Debug, Default)]
-pub(crate) struct Successor(watch::Sender<Option<Vote>>);
+pub(crate) struct TransferTarget(watch::Sender<Option<Vote>>);
 
-impl Successor {
+impl TransferTarget {
     /// Records the target of a leadership transfer. `request` must come from the current leader.
-    pub(crate) fn name(&self, request: &TransferLeaderRequest<TypeConfig>) {
+    pub(crate) fn record(&self, request: &TransferLeaderRequest<TypeConfig>) {
         let term = request.from_leader().leader_id().term + 1;
         self.0.send_replace(Some(Vote::new(term, *request.to_node_id())));
     }
 
-    pub(crate) async fn is(&self, candidate: &Vote) -> bool {
+    pub(crate) async fn matches(&self, candidate: &Vote) -> bool {
         let mut named = self.0.subscribe();
-        timeout(OVERTAKEN, named.wait_for(|named| named.as_ref() == Some(candidate))).await.is_ok()
+        timeout(ANNOUNCEMENT_WAIT, named.wait_for(|named| named.as_ref() == Some(candidate)))
+            .await
+            .is_ok()
     }
 }

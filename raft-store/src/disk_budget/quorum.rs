@@ -3,22 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::state::{Storage, StorageState};
+use super::state::{DiskStatus, StorageState};
 
 /// The disk status that each voter last reported to the leader. Empty on other nodes.
 #[derive(Debug, Default)]
-pub(crate) struct Voters {
-    me: u64,
+pub(crate) struct VoterDisks {
+    own_id: u64,
     /// The voter set, or both the old and the new set during joint consensus.
-    halves: Vec<BTreeSet<u64>>,
-    reported: BTreeMap<u64, Storage>,
+    voter_sets: Vec<BTreeSet<u64>>,
+    reported: BTreeMap<u64, DiskStatus>,
 }
 
-impl Voters {
+impl VoterDisks {
     pub(crate) fn lead(&mut self, me: u64, halves: &[BTreeSet<u64>]) {
-        self.me = me;
-        if self.halves != halves {
-            self.halves = halves.to_vec();
+        self.own_id = me;
+        if self.voter_sets != halves {
+            self.voter_sets = halves.to_vec();
         }
     }
 
@@ -26,25 +26,26 @@ impl Voters {
         *self = Self::default();
     }
 
-    pub(crate) fn report(&mut self, node: u64, storage: Storage) {
+    pub(crate) fn report(&mut self, node: u64, storage: DiskStatus) {
         self.reported.insert(node, storage);
     }
 
     /// Marks a voter's disk as full after the voter rejected entries for lack of space. Its next
     /// status report supplies the exact figure.
     pub(crate) fn report_full(&mut self, node: u64) {
-        self.report(node, Storage { state: StorageState::Full, free_bytes: 0 });
+        self.report(node, DiskStatus { state: StorageState::Full, free_bytes: 0 });
     }
 
-    pub(crate) fn reported(&self) -> &BTreeMap<u64, Storage> {
+    pub(crate) fn reported(&self) -> &BTreeMap<u64, DiskStatus> {
         &self.reported
     }
 
     /// Whether the disks of a majority in every voter set satisfy the predicate. This node and
     /// voters that have not reported count as satisfying it.
-    pub(crate) fn is_quorum(&self, such: impl Fn(&Storage) -> bool) -> bool {
-        let counts = |node: &&u64| **node == self.me || self.reported.get(node).is_none_or(&such);
-        self.halves.iter().all(|half| half.iter().filter(counts).count() > half.len() / 2)
+    pub(crate) fn is_quorum(&self, predicate: impl Fn(&DiskStatus) -> bool) -> bool {
+        let counts =
+            |node: &&u64| **node == self.own_id || self.reported.get(node).is_none_or(&predicate);
+        self.voter_sets.iter().all(|half| half.iter().filter(counts).count() > half.len() / 2)
     }
 
     /// Returns the best disk state that a majority in every voter set reaches. Voters that have not
@@ -54,14 +55,14 @@ impl Voters {
             let mut states: Vec<StorageState> = half
                 .iter()
                 .map(|node| match self.reported.get(node) {
-                    Some(storage) if *node != self.me => storage.state,
+                    Some(storage) if *node != self.own_id => storage.state,
                     Some(_) | None => StorageState::Ok,
                 })
                 .collect();
             states.sort_unstable_by(|one, other| other.cmp(one));
             states.get(states.len() / 2).copied().unwrap_or(StorageState::Ok)
         };
-        self.halves.iter().map(of_half).min().unwrap_or(StorageState::Ok)
+        self.voter_sets.iter().map(of_half).min().unwrap_or(StorageState::Ok)
     }
 }
 
@@ -70,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_best_that_a_majority_has() {
+    fn quorum_state_is_the_best_that_a_majority_reaches() {
         use StorageState::{Full, Low, Ok};
         for (halves, reported, quorum) in [
             (vec![vec![1, 2, 3]], vec![], Ok),
@@ -83,12 +84,12 @@ mod tests {
             // quorum.
             (vec![vec![1, 2, 3]], vec![(4, Full), (5, Full), (1, Full), (2, Full)], Ok),
         ] {
-            let mut voters = Voters::default();
+            let mut voters = VoterDisks::default();
             let halves: Vec<BTreeSet<u64>> =
                 halves.into_iter().map(|half: Vec<u64>| half.into_iter().collect()).collect();
             voters.lead(1, &halves);
             for (node, state) in &reported {
-                voters.report(*node, Storage { state: *state, free_bytes: 7 });
+                voters.report(*node, DiskStatus { state: *state, free_bytes: 7 });
             }
             assert_eq!(voters.quorum(), quorum, "{halves:?}, {reported:?}");
             voters.follow();

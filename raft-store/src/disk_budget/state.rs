@@ -25,14 +25,14 @@ impl StorageState {
 
 /// A node's disk status. It is sent between nodes, so its encoding must not change.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize, Deserialize)]
-pub struct Storage {
+pub struct DiskStatus {
     pub state: StorageState,
     pub free_bytes: u64,
 }
 
 /// Free, total and reserved bytes on the disk that holds the audit files.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct AuditRoom {
+pub struct AuditCapacity {
     pub free: u64,
     pub total: u64,
     pub reserve: u64,

@@ -3,19 +3,19 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use crate::fencing::promises::{Promised, is_same_leader};
-use crate::state::Store;
+use crate::fencing::promises::{PeerPromises, is_same_leader};
+use crate::state::StateStore;
 use crate::storage::codec::decode;
 use crate::types::{LogId, Vote, log_id};
 
 #[derive(Clone, Debug)]
 pub(crate) struct DurableState {
     log: wal::Log,
-    store: Arc<Store>,
+    store: Arc<StateStore>,
 }
 
 impl DurableState {
-    pub(crate) fn new(log: wal::Log, store: Arc<Store>) -> Self {
+    pub(crate) fn new(log: wal::Log, store: Arc<StateStore>) -> Self {
         Self { log, store }
     }
 
@@ -26,7 +26,7 @@ impl DurableState {
 
     /// Describes a vote or acknowledged entry that a peer has seen from this node but that is
     /// missing on disk. Returns `None` if nothing is missing.
-    pub(crate) fn broken_promise(&self, promised: &Promised) -> Option<String> {
+    pub(crate) fn broken_promise(&self, promised: &PeerPromises) -> Option<String> {
         let vote = self.vote();
         if let Some(given) = promised.vote
             && !vote.is_some_and(|vote| may_follow(&vote, &given))
@@ -70,14 +70,14 @@ impl DurableState {
 
     pub(crate) fn holds_durably(&self, entry: &LogId) -> bool {
         self.holds(entry)
-            && entry.index() <= self.log.durable_index().max(self.store.note().index())
+            && entry.index() <= self.log.durable_index().max(self.store.meta().index())
     }
 
     fn holds(&self, entry: &LogId) -> bool {
         // Applied and purged entries are committed, so comparing indexes is enough: only one entry
         // is ever committed at an index.
         let purged = self.log.state().purged.map_or(0, |purged| purged.index);
-        entry.index() <= purged.max(self.store.note().index())
+        entry.index() <= purged.max(self.store.meta().index())
             || self.entry(entry.index()).as_ref() == Some(entry)
     }
 
@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_vote_of_the_same_term_for_another_is_no_later_vote() {
+    fn vote_for_another_candidate_in_the_same_term_is_inconsistent() {
         let vote = Vote::new;
         assert!(may_follow(&vote(2, 1), &vote(2, 1)));
         assert!(may_follow(&Vote::new_committed(2, 1), &vote(2, 1)));

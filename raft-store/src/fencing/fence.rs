@@ -18,15 +18,15 @@ use wal::Files;
 use crate::config::Config;
 use crate::error::OpenError;
 use crate::fencing::durable_state::DurableState;
-use crate::fencing::invalid_messages::Disbelief;
-use crate::fencing::promises::Promised;
+use crate::fencing::invalid_messages::InvalidMessageMonitor;
+use crate::fencing::promises::PeerPromises;
 use crate::fencing::validation::check_promised;
-use crate::storage::files::{read, remove_if_there, write_durably};
+use crate::storage::files::{read, remove_if_exists, write_durably};
 use crate::types::Vote;
 
 /// Why this node is fenced, that is, barred from voting and from acknowledging log entries.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Doubt {
+pub struct FenceReason {
     /// The peer that reported that this node has lost a vote or a log entry.
     pub by: NodeId,
     what: String,
@@ -34,7 +34,7 @@ pub struct Doubt {
     pub(crate) term: u64,
 }
 
-impl fmt::Display for Doubt {
+impl fmt::Display for FenceReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { by, what, .. } = self;
         write!(
@@ -50,30 +50,30 @@ impl fmt::Display for Doubt {
 /// The result of checking this node's disk against the votes and acknowledgements that a peer has
 /// seen from it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Heard {
+pub(crate) enum PromiseCheck {
     /// Nothing that the peer reported is missing here, or an operator has overruled that peer.
     Kept,
-    Doubted,
+    Fenced,
 }
 
 /// Tracks whether this node is fenced. The fence is persisted so that a restart does not lift it.
 #[derive(Debug)]
-pub(crate) struct Doubts {
-    now: watch::Sender<Option<Doubt>>,
+pub(crate) struct FenceState {
+    reason: watch::Sender<Option<FenceReason>>,
     /// Peers whose data-loss reports an operator has overruled. This lock also serializes changes
     /// to the fence.
     overruled: Mutex<BTreeSet<NodeId>>,
     durable: DurableState,
-    disbelief: Arc<Disbelief>,
+    invalid_messages: Arc<InvalidMessageMonitor>,
     files: Arc<dyn Files>,
     path: PathBuf,
 }
 
-impl Doubts {
+impl FenceState {
     pub(crate) fn open(
         config: &Config,
         durable: DurableState,
-        disbelief: Arc<Disbelief>,
+        invalid_messages: Arc<InvalidMessageMonitor>,
     ) -> Result<Self, OpenError> {
         let (files, path) = (Arc::clone(&config.files), config.dir.join("doubt.json"));
         let kept = match read(&*files, &path) {
@@ -81,52 +81,63 @@ impl Doubts {
             text => text.and_then(|text| Ok(Some(serde_json::from_slice(&text)?))),
         };
         let now = watch::Sender::new(kept.map_err(OpenError::io(&path))?);
-        Ok(Self { now, overruled: Mutex::default(), durable, disbelief, files, path })
+        Ok(Self {
+            reason: now,
+            overruled: Mutex::default(),
+            durable,
+            invalid_messages,
+            files,
+            path,
+        })
     }
 
-    pub(crate) fn watch(&self) -> watch::Receiver<Option<Doubt>> {
-        self.now.subscribe()
+    pub(crate) fn watch(&self) -> watch::Receiver<Option<FenceReason>> {
+        self.reason.subscribe()
     }
 
-    pub(crate) fn current(&self) -> Option<Doubt> {
-        self.now.borrow().clone()
+    pub(crate) fn current(&self) -> Option<FenceReason> {
+        self.reason.borrow().clone()
     }
 
-    pub(crate) fn is_open(&self) -> bool {
-        self.now.borrow().is_some()
+    pub(crate) fn is_fenced(&self) -> bool {
+        self.reason.borrow().is_some()
     }
 
     /// Checks the disk against the votes and acknowledgements that peer `by` has seen from this
     /// node, and fences the node if any are missing. The node must stop if this returns an error.
-    pub(crate) fn hear(&self, by: NodeId, promised: &Promised) -> Result<Heard, OpenError> {
+    pub(crate) fn check_report(
+        &self,
+        by: NodeId,
+        promised: &PeerPromises,
+    ) -> Result<PromiseCheck, OpenError> {
         let term_of = |vote: Option<Vote>| vote.map_or(0, |it| it.leader_id().term);
         let mut promised = *promised;
         if let Err(why) = check_promised(&promised, term_of(self.durable.vote())) {
-            self.disbelief.record(by, why);
+            self.invalid_messages.record(by, why);
             // Ignore only the invalid vote. The peer's report about log entries may still be true.
             promised.vote = None;
         }
         let overruled = self.overruled();
         let broken = self.durable.broken_promise(&promised).filter(|_| !overruled.contains(&by));
-        let Some(what) = broken else { return Ok(Heard::Kept) };
+        let Some(what) = broken else { return Ok(PromiseCheck::Kept) };
         let term = term_of(promised.vote);
         match self.current() {
             Some(first) if first.by != by => {
                 let knows =
                     format!("Node {} says so, and node {}", first.by.min(by), first.by.max(by));
-                return Err(OpenError::WentBack { knows, what });
+                return Err(OpenError::RolledBack { knows, what });
             }
             Some(first) if first.term >= term => {}
             Some(_) | None => {
-                let doubt = Doubt { by, what, term };
+                let doubt = FenceReason { by, what, term };
                 tracing::error!("{doubt}");
                 let text = serde_json::to_vec(&doubt).expect("numbers and text encode");
-                self.now.send_replace(Some(doubt));
+                self.reason.send_replace(Some(doubt));
                 write_durably(&*self.files, &self.path, &text)
                     .map_err(OpenError::io(&self.path))?;
             }
         }
-        Ok(Heard::Doubted)
+        Ok(PromiseCheck::Fenced)
     }
 
     /// Ignores data-loss reports from this peer until the process exits.
@@ -136,13 +147,13 @@ impl Doubts {
     }
 
     /// Lifts the fence, unless a newer data-loss report has replaced the given one.
-    pub(crate) fn end(&self, doubt: &Doubt) -> io::Result<()> {
+    pub(crate) fn lift(&self, doubt: &FenceReason) -> io::Result<()> {
         let _changing = self.overruled();
         if self.current().as_ref() == Some(doubt) {
             // No fsync is needed: if the fence file reappears after a power loss, the fence is
             // simply lifted again.
-            remove_if_there(&*self.files, &self.path)?;
-            self.now.send_replace(None);
+            remove_if_exists(&*self.files, &self.path)?;
+            self.reason.send_replace(None);
             tracing::warn!(by = %doubt.by, "the doubt is over: this node is no longer fenced, and votes and acknowledges \
                  again");
         }

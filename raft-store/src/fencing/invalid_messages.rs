@@ -10,26 +10,26 @@ use tokio::time::{Instant, sleep};
 
 use crate::consensus::leader_contact::LeaderContact;
 use crate::consensus::raft::{Raft, skip_to_term, term};
-use crate::fencing::validation::{Incredible, TERM_LEAP_MAX};
+use crate::fencing::validation::{InvalidMessage, TERM_JUMP_MAX};
 use crate::metrics::INCREDIBLE_MESSAGES;
 
 /// The minimum time between two log lines about invalid messages.
-const QUIET: Duration = Duration::from_secs(1);
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
-pub(crate) struct Disbelief {
+pub(crate) struct InvalidMessageMonitor {
     logged: Mutex<Option<Instant>>,
-    far_term: Notify,
+    term_rejected: Notify,
 }
 
-impl Disbelief {
-    pub(crate) fn record(&self, node: NodeId, why: Incredible) {
+impl InvalidMessageMonitor {
+    pub(crate) fn record(&self, node: NodeId, why: InvalidMessage) {
         INCREDIBLE_MESSAGES.inc();
-        if matches!(why, Incredible::Term { .. }) {
-            self.far_term.notify_waiters();
+        if matches!(why, InvalidMessage::Term { .. }) {
+            self.term_rejected.notify_waiters();
         }
         let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
-        if logged.is_none_or(|at| at.elapsed() >= QUIET) {
+        if logged.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             *logged = Some(Instant::now());
             tracing::error!(%node, %why, "rejected an invalid Raft message from a member");
         }
@@ -41,17 +41,17 @@ impl Disbelief {
     /// By repeated jumps, a faulty member can push the terms of correct members so far apart that
     /// they reject each other. This task closes the gap, slowly enough that term numbers last for
     /// centuries.
-    pub(crate) async fn close_gaps(
+    pub(crate) async fn close_term_gaps(
         self: Arc<Self>,
         raft: Raft,
         contact: Arc<LeaderContact>,
-        patience: Duration,
+        wait_time: Duration,
     ) {
         loop {
-            self.far_term.notified().await;
-            sleep(patience).await;
-            if contact.led_ago().is_none_or(|ago| ago >= patience) {
-                let to = term(&raft).saturating_add(TERM_LEAP_MAX);
+            self.term_rejected.notified().await;
+            sleep(wait_time).await;
+            if contact.time_since_leader().is_none_or(|ago| ago >= wait_time) {
+                let to = term(&raft).saturating_add(TERM_JUMP_MAX);
                 tracing::warn!(
                     to,
                     "there is no leader and a member's term is far ahead: skipping terms"

@@ -19,7 +19,7 @@ use crate::types::{LogId, Vote};
 /// The latest vote and acknowledgements seen from one member. Sent between nodes, so its encoding
 /// must not change.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Serialize)]
-pub(crate) struct Promised {
+pub(crate) struct PeerPromises {
     /// The last vote that the member cast or requested.
     pub(crate) vote: Option<Vote>,
     /// The leader that the member last followed, and the last entry it acknowledged to that leader.
@@ -30,24 +30,24 @@ pub(crate) struct Promised {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Promises(Mutex<BTreeMap<NodeId, Member>>);
+pub(crate) struct PromiseTracker(Mutex<BTreeMap<NodeId, PeerRecord>>);
 
 #[derive(Debug, Default)]
-struct Member {
-    promised: Promised,
+struct PeerRecord {
+    promised: PeerPromises,
     /// Whether the member's responses are ignored because it has lost entries that it acknowledged.
-    fenced: bool,
+    blocked: bool,
 }
 
-impl Promises {
-    pub(crate) fn voted(&self, by: NodeId, vote: &Vote) {
+impl PromiseTracker {
+    pub(crate) fn record_vote(&self, by: NodeId, vote: &Vote) {
         let mut members = self.members();
         raise_vote(&mut members.entry(by).or_default().promised, vote);
     }
 
     /// Records that member `by` acknowledged entries up to `last` to the leader identified by
     /// `vote`, whose commit position was `committed`.
-    pub(crate) fn accepted(
+    pub(crate) fn record_ack(
         &self,
         by: NodeId,
         vote: &Vote,
@@ -75,56 +75,56 @@ impl Promises {
     }
 
     /// Records that member `by` has durably stored this committed entry.
-    pub(crate) fn holds(&self, by: NodeId, committed: Option<LogId>) {
+    pub(crate) fn record_committed(&self, by: NodeId, committed: Option<LogId>) {
         let mut members = self.members();
         let promised = &mut members.entry(by).or_default().promised;
         promised.held = promised.held.max(committed);
     }
 
-    pub(crate) fn of(&self, member: NodeId) -> Promised {
-        self.members().get(&member).map_or_else(Promised::default, |member| member.promised)
+    pub(crate) fn get(&self, member: NodeId) -> PeerPromises {
+        self.members().get(&member).map_or_else(PeerPromises::default, |member| member.promised)
     }
 
     /// Whether `member` can legitimately lack `entry`: it neither acknowledged it to this leader
     /// nor stored it as committed.
     pub(crate) fn may_lack(&self, member: NodeId, leader: &Vote, entry: &LogId) -> bool {
-        let Promised { accepted, held, .. } = self.of(member);
+        let PeerPromises { accepted, held, .. } = self.get(member);
         let accepted = accepted.filter(|(to, _)| is_same_leader(to, leader)).map(|(_, last)| last);
         accepted.max(held).is_none_or(|last| last.index() < entry.index())
     }
 
     /// Marks a member that has lost log entries, so that its responses are ignored.
-    pub(crate) fn fence(&self, member: NodeId) {
-        self.members().entry(member).or_default().fenced = true;
+    pub(crate) fn block(&self, member: NodeId) {
+        self.members().entry(member).or_default().blocked = true;
     }
 
     /// Stops ignoring a member, because it is about to check its own disk for lost votes and
     /// entries.
-    pub(crate) fn unfence(&self, member: NodeId) {
+    pub(crate) fn unblock(&self, member: NodeId) {
         if let Some(member) = self.members().get_mut(&member) {
-            member.fenced = false;
+            member.blocked = false;
         }
     }
 
     /// Stops ignoring a member that reports no missing data, and forgets its committed position. If
     /// an operator overrode the member's check, it may still lack committed entries, which the next
     /// leader resends.
-    pub(crate) fn acquit(&self, member: NodeId) {
+    pub(crate) fn unblock_and_reset(&self, member: NodeId) {
         if let Some(member) = self.members().get_mut(&member) {
-            (member.fenced, member.promised.held) = (false, None);
+            (member.blocked, member.promised.held) = (false, None);
         }
     }
 
-    pub(crate) fn is_fenced(&self, member: NodeId) -> bool {
-        self.members().get(&member).is_some_and(|member| member.fenced)
+    pub(crate) fn is_blocked(&self, member: NodeId) -> bool {
+        self.members().get(&member).is_some_and(|member| member.blocked)
     }
 
-    fn members(&self) -> MutexGuard<'_, BTreeMap<NodeId, Member>> {
+    fn members(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerRecord>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-fn raise_vote(promised: &mut Promised, vote: &Vote) {
+fn raise_vote(promised: &mut PeerPromises, vote: &Vote) {
     if promised.vote.is_none_or(|before| before.leader_id().term < vote.leader_id().term) {
         promised.vote = Some(*vote);
     }
@@ -140,36 +140,36 @@ mod tests {
     use super::*;
     use crate::types::log_id;
 
-    const F: NodeId = NodeId(3);
+    const FOLLOWER: NodeId = NodeId(3);
 
     fn vote(term: u64, node: u64) -> Vote {
         Vote::new(term, node)
     }
 
     #[test]
-    fn the_first_entry_of_all_may_be_lacking_too() {
-        assert!(Promises::default().may_lack(F, &vote(1, 1), &log_id(0, 0)));
+    fn unknown_member_may_lack_the_first_entry() {
+        assert!(PromiseTracker::default().may_lack(FOLLOWER, &vote(1, 1), &log_id(0, 0)));
     }
 
     #[test]
-    fn the_highest_of_what_was_promised_is_remembered() {
-        let promises = Promises::default();
-        promises.voted(F, &vote(2, 1));
-        promises.voted(F, &vote(1, 2));
-        promises.accepted(F, &vote(2, 1), Some(log_id(2, 7)), Some(log_id(2, 5)));
-        promises.accepted(F, &vote(2, 1), Some(log_id(2, 6)), Some(log_id(2, 6)));
-        let promised = promises.of(F);
+    fn highest_vote_and_ack_are_kept() {
+        let promises = PromiseTracker::default();
+        promises.record_vote(FOLLOWER, &vote(2, 1));
+        promises.record_vote(FOLLOWER, &vote(1, 2));
+        promises.record_ack(FOLLOWER, &vote(2, 1), Some(log_id(2, 7)), Some(log_id(2, 5)));
+        promises.record_ack(FOLLOWER, &vote(2, 1), Some(log_id(2, 6)), Some(log_id(2, 6)));
+        let promised = promises.get(FOLLOWER);
         assert_eq!(promised.vote, Some(vote(2, 1)));
         assert_eq!(promised.accepted, Some((vote(2, 1), log_id(2, 7))));
         assert_eq!(promised.held, Some(log_id(2, 6)));
-        assert!(!promises.may_lack(F, &vote(2, 1), &log_id(2, 7)));
-        assert!(promises.may_lack(F, &vote(2, 1), &log_id(2, 8)));
+        assert!(!promises.may_lack(FOLLOWER, &vote(2, 1), &log_id(2, 7)));
+        assert!(promises.may_lack(FOLLOWER, &vote(2, 1), &log_id(2, 8)));
 
         // Under a new leader, the follower is only required to have the committed entries.
-        assert!(promises.may_lack(F, &vote(3, 2), &log_id(2, 7)));
-        assert!(!promises.may_lack(F, &vote(3, 2), &log_id(2, 6)));
-        promises.accepted(F, &vote(3, 2), Some(log_id(2, 6)), None);
-        assert_eq!(promises.of(F).accepted, Some((vote(3, 2), log_id(2, 6))));
-        assert_eq!(promises.of(NodeId(4)), Promised::default());
+        assert!(promises.may_lack(FOLLOWER, &vote(3, 2), &log_id(2, 7)));
+        assert!(!promises.may_lack(FOLLOWER, &vote(3, 2), &log_id(2, 6)));
+        promises.record_ack(FOLLOWER, &vote(3, 2), Some(log_id(2, 6)), None);
+        assert_eq!(promises.get(FOLLOWER).accepted, Some((vote(3, 2), log_id(2, 6))));
+        assert_eq!(promises.get(NodeId(4)), PeerPromises::default());
     }
 }

@@ -16,98 +16,108 @@ use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
-use crate::consensus::messages::{Leads, Message};
+use crate::consensus::messages::{LeaderConfirmation, RaftMessage};
 use crate::consensus::raft::{Raft, skip_to_term};
 use crate::error::OpenError;
-use crate::fatal::Fatal;
+use crate::fatal::FatalSignal;
 use crate::fencing::durable_state::DurableState;
-use crate::fencing::fence::{Doubt, Doubts};
+use crate::fencing::fence::{FenceReason, FenceState};
 use crate::fencing::validation::check_snapshot;
-use crate::recovery::{Fetcher, OtherMembers, compare};
-use crate::snapshots::{Built, SnapshotDirectory};
-use crate::storage::files::in_background;
+use crate::recovery::{RecoveryClient, SnapshotFetcher, compare};
+use crate::snapshots::{RaftSnapshot, SnapshotDirectory};
+use crate::storage::files::run_blocking;
 
-const AGAIN: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long to wait for the leader to confirm its leadership with a quorum and respond.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for normal replication before fetching a snapshot. The leader resends entries
 /// at least every 500 ms.
 const ENTRIES_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(crate) struct Inquiry {
+pub(crate) struct ResyncTask {
     pub(crate) raft: Raft,
-    pub(crate) doubts: Arc<Doubts>,
+    pub(crate) fence_state: Arc<FenceState>,
     pub(crate) durable: DurableState,
-    pub(crate) others: OtherMembers,
+    pub(crate) others: RecoveryClient,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
-    pub(crate) fatal: Fatal,
+    pub(crate) fatal: FatalSignal,
 }
 
 /// Why an attempt to lift this node's fence failed.
 #[derive(Debug, Error)]
-enum Unsettled {
+enum ResyncError {
     #[error("node {0} does not answer")]
-    Silent(NodeId),
+    NoResponse(NodeId),
     #[error("no other node is a leader with a quorum")]
     NoLeader,
     #[error("the log is behind the leader's")]
     Behind,
     #[error(transparent)]
-    Confirmed(#[from] OpenError),
+    LossConfirmed(#[from] OpenError),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-impl Inquiry {
+impl ResyncTask {
     pub(crate) async fn run(self) {
-        let (mut doubts, mut logged) = (self.doubts.watch(), String::new());
-        while doubts.wait_for(Option::is_some).await.is_ok() {
-            match self.settle().await {
+        let (mut fence_state, mut logged) = (self.fence_state.watch(), String::new());
+        while fence_state.wait_for(Option::is_some).await.is_ok() {
+            match self.try_resync().await {
                 Ok(()) => logged.clear(),
-                Err(Unsettled::Confirmed(error)) => return self.fatal.raise(error.to_string()),
+                Err(ResyncError::LossConfirmed(error)) => {
+                    return self.fatal.raise(error.to_string());
+                }
                 Err(why) if why.to_string() == logged => {}
                 Err(why) => {
                     tracing::warn!(%why, "this node remains fenced");
                     logged = why.to_string();
                 }
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
-    async fn settle(&self) -> Result<(), Unsettled> {
-        let answered = compare(&self.doubts, &self.others).await?;
-        let Some(doubt) = self.doubts.current() else { return Ok(()) };
-        let leads = self.leader().await;
+    async fn try_resync(&self) -> Result<(), ResyncError> {
+        let answered = compare(&self.fence_state, &self.others).await?;
+        let Some(reason) = self.fence_state.current() else { return Ok(()) };
+        let confirmation = self.confirm_leader().await;
         // Prefer the leader's voter list, because this node may have lost the latest membership
         // entry.
         let own = || {
             self.raft.metrics().borrow_watched().membership_config.voter_ids().map(NodeId).collect()
         };
-        let voters = leads.as_ref().map_or_else(own, |leads| leads.voters.clone());
-        let is_silent = |voter: &NodeId| *voter != self.others.me && !answered.contains(voter);
+        let voters =
+            confirmation.as_ref().map_or_else(own, |confirmation| confirmation.voters.clone());
+        let is_silent = |voter: &NodeId| *voter != self.others.own_id && !answered.contains(voter);
         if let Some(silent) = voters.into_iter().find(is_silent) {
-            return Err(Unsettled::Silent(silent));
+            return Err(ResyncError::NoResponse(silent));
         }
-        let leads = leads.ok_or(Unsettled::NoLeader)?;
-        self.catch_up(&leads).await?;
-        self.leave_terms_behind(&doubt, &leads).await?;
-        Ok(self.doubts.end(&doubt)?)
+        let confirmation = confirmation.ok_or(ResyncError::NoLeader)?;
+        self.catch_up(&confirmation).await?;
+        self.skip_voted_terms(&reason, &confirmation).await?;
+        Ok(self.fence_state.lift(&reason)?)
     }
 
     /// Asks the current leader to confirm its leadership with a quorum and report the end of its
     /// log.
-    async fn leader(&self) -> Option<Leads> {
+    async fn confirm_leader(&self) -> Option<LeaderConfirmation> {
         let vote = self.raft.metrics().borrow_watched().vote;
         let leader = self.others.find(NodeId(vote.leader_id().voted_for))?;
-        let leads: Leads = self.others.ask(&leader, &Message::Leads, LEADER_TIMEOUT).await.ok()?;
-        (vote.committed && leads.vote == vote).then_some(leads)
+        let confirmation: LeaderConfirmation = self
+            .others
+            .query(&leader, &RaftMessage::LeaderConfirmation, LEADER_TIMEOUT)
+            .await
+            .ok()?;
+        (vote.committed && confirmation.vote == vote).then_some(confirmation)
     }
 
     /// Catches up with the leader's log, fetching a snapshot if necessary. Replication alone may
     /// not be enough: a fenced node sends no acknowledgements, so the leader keeps resending the
     /// same batch.
-    async fn catch_up(&self, Leads { vote, last, .. }: &Leads) -> Result<(), Unsettled> {
+    async fn catch_up(
+        &self,
+        LeaderConfirmation { vote, last, .. }: &LeaderConfirmation,
+    ) -> Result<(), ResyncError> {
         let deadline = Instant::now() + ENTRIES_TIMEOUT;
         while Instant::now() < deadline {
             if self.durable.holds_durably(last) {
@@ -116,32 +126,36 @@ impl Inquiry {
             sleep(ENTRIES_TIMEOUT / 50).await;
         }
         let leader =
-            self.others.find(NodeId(vote.leader_id().voted_for)).ok_or(Unsettled::NoLeader)?;
-        let fetcher = Fetcher { others: self.others.clone(), runtime: Handle::current() };
+            self.others.find(NodeId(vote.leader_id().voted_for)).ok_or(ResyncError::NoLeader)?;
+        let fetcher = SnapshotFetcher { others: self.others.clone(), runtime: Handle::current() };
         let fetched = fetcher.fetch_from(&[leader], &self.snapshots, last.index()).await;
         let snapshot = fetched.map_err(io::Error::other)?;
         let (path, meta) = (snapshot.path.clone(), snapshot.meta.clone());
         let installing = async {
             check_snapshot(vote, &meta, vote.leader_id().term).map_err(io::Error::other)?;
             self.raft
-                .install_full_snapshot(*vote, Built { meta, snapshot })
+                .install_full_snapshot(*vote, RaftSnapshot { meta, snapshot })
                 .await
                 .map_err(io::Error::other)
         };
         let installed = installing.await;
         // Remove the temporary file. It is already gone if the snapshot was installed.
         let snapshots = Arc::clone(&self.snapshots);
-        let _ = in_background(move || snapshots.disk().remove(&path)).await;
+        let _ = run_blocking(move || snapshots.disk().remove(&path)).await;
         installed?;
-        if self.durable.holds_durably(last) { Ok(()) } else { Err(Unsettled::Behind) }
+        if self.durable.holds_durably(last) { Ok(()) } else { Err(ResyncError::Behind) }
     }
 
     /// Ensures that this node cannot vote again in a term in which it reportedly voted. Following a
     /// leader of that term or a later one already guarantees this.
-    async fn leave_terms_behind(&self, doubt: &Doubt, leads: &Leads) -> io::Result<()> {
-        if leads.vote.leader_id().term >= doubt.term {
+    async fn skip_voted_terms(
+        &self,
+        reason: &FenceReason,
+        confirmation: &LeaderConfirmation,
+    ) -> io::Result<()> {
+        if confirmation.vote.leader_id().term >= reason.term {
             return Ok(());
         }
-        skip_to_term(&self.raft, doubt.term + 1).await
+        skip_to_term(&self.raft, reason.term + 1).await
     }
 }

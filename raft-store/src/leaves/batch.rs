@@ -10,14 +10,14 @@ use serde::{Deserialize, Serialize};
 /// A trusted Merkle root at the end of the batch verifies both the leaves and the root at its
 /// start. Batches are therefore copied from newest to oldest.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Stretch {
+pub struct LeafBatch {
     pub first: u64,
     /// The Merkle frontier of the segment's leaves that precede this batch.
     pub before: Frontier,
     pub bundle: Vec<u8>,
 }
 
-impl Stretch {
+impl LeafBatch {
     /// Iterates over the leaves and their indexes in the audit log.
     pub fn leaves(&self) -> impl Iterator<Item = (u64, &[u8])> {
         (self.first..u64::MAX).zip(bundle::leaves(&self.bundle))

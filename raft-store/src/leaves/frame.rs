@@ -11,19 +11,19 @@ use std::io;
 use merkle_log::{Frontier, Hash, bundle};
 use wal::DataFile;
 
-use super::batch::Stretch;
+use super::batch::LeafBatch;
 
 /// Marks the start of a frame. It is invalid UTF-8, so it cannot occur in text inside an audit
 /// leaf.
 const MAGIC: &[u8; 8] = b"\xffSRAUD\xfe\x01";
 const HEADER_BYTES: usize = 100;
 /// The number of bytes read at a time when searching for the next frame.
-const SEARCHED_BYTES: usize = 4 << 10;
+const SEARCH_WINDOW_BYTES: usize = 4 << 10;
 pub(super) const BODY_MAX: usize = 1 << 20;
 
 /// A parsed frame header and its offset in the file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) struct Frame {
+pub(super) struct LeafFrame {
     pub(super) first: u64,
     pub(super) end: u64,
     pub(super) before: Hash,
@@ -32,37 +32,37 @@ pub(super) struct Frame {
     body_bytes: usize,
 }
 
-impl Frame {
+impl LeafFrame {
     pub(super) fn write(
         file: &dyn DataFile,
         offset: u64,
-        stretch: &Stretch,
+        batch: &LeafBatch,
         after: Hash,
     ) -> io::Result<Self> {
-        let (hashes, before) = (stretch.before.hashes().as_flattened(), stretch.before.root());
+        let (hashes, before) = (batch.before.hashes().as_flattened(), batch.before.root());
         let (first, end, body_bytes) =
-            (stretch.first, stretch.end(), hashes.len() + stretch.bundle.len());
+            (batch.first, batch.end(), hashes.len() + batch.bundle.len());
         let numbers = [first, end, body_bytes as u64].map(u64::to_be_bytes);
         let header = [MAGIC, numbers.as_flattened(), &before, &after].concat();
         let sum = crc32c::crc32c(&header).to_be_bytes();
-        file.write_all_at(&[&header[..], &sum, hashes, &stretch.bundle].concat(), offset)?;
+        file.write_all_at(&[&header[..], &sum, hashes, &batch.bundle].concat(), offset)?;
         Ok(Self { first, end, before, after, offset, body_bytes })
     }
 
     /// Returns all frames in the file that have a valid header and are not truncated.
     pub(super) fn scan(file: &dyn DataFile) -> io::Result<Vec<Self>> {
         let (size, mut frames) = (file.size()?, Self::headers(file, 0)?);
-        frames.retain(|frame| frame.behind() <= size);
+        frames.retain(|frame| frame.end_offset() <= size);
         Ok(frames)
     }
 
     /// Returns the offset at which new frames can be appended, given that the file is intact up to
     /// `known`. The offset lies past the declared end of any truncated frame, because a scan would
     /// skip frames written inside it.
-    pub(super) fn free_from(file: &dyn DataFile, known: u64) -> io::Result<u64> {
+    pub(super) fn append_offset(file: &dyn DataFile, known: u64) -> io::Result<u64> {
         Ok(Self::headers(file, known)?
             .iter()
-            .map(Self::behind)
+            .map(Self::end_offset)
             .fold(file.size()?.max(known), u64::max))
     }
 
@@ -72,16 +72,16 @@ impl Frame {
             let mut header = [0; HEADER_BYTES];
             if file.read_exact_at(&mut header, offset).is_err() {
                 // Skip an unreadable sector. Only the frames in that sector are lost.
-                offset = (offset + 1).next_multiple_of(SEARCHED_BYTES as u64);
+                offset = (offset + 1).next_multiple_of(SEARCH_WINDOW_BYTES as u64);
                 continue;
             }
             if let Some(frame) = Self::parse(&header, offset) {
-                offset = frame.behind();
+                offset = frame.end_offset();
                 frames.push(frame);
                 continue;
             }
             let left = usize::try_from(size - offset - 1).unwrap_or(usize::MAX);
-            let mut ahead = vec![0; left.min(SEARCHED_BYTES)];
+            let mut ahead = vec![0; left.min(SEARCH_WINDOW_BYTES)];
             drop(file.read_exact_at(&mut ahead, offset + 1));
             let next = ahead.windows(MAGIC.len()).position(|bytes| bytes == MAGIC);
             offset += 1 + next.unwrap_or(ahead.len() - MAGIC.len()) as u64;
@@ -104,22 +104,22 @@ impl Frame {
 
     /// Reads the frame's audit leaves. Returns `None` if they are unreadable or do not match the
     /// Merkle roots in the header.
-    pub(super) fn read(&self, file: &dyn DataFile, segment: u64) -> Option<Stretch> {
+    pub(super) fn read(&self, file: &dyn DataFile, segment: u64) -> Option<LeafBatch> {
         let mut body = vec![0; self.body_bytes];
         file.read_exact_at(&mut body, self.offset + HEADER_BYTES as u64).ok()?;
         let size = self.first.checked_sub(segment)?;
         let (hashes, leaves) = body.split_at_checked(32 * size.count_ones() as usize)?;
         let before = Frontier::new(size, hashes.as_chunks().0.to_vec())?;
-        let stretch = Stretch { first: self.first, before, bundle: leaves.to_vec() };
-        let roots = (stretch.before.root(), stretch.tree_before(self.end).root());
-        (bundle::is_whole(leaves)
-            && stretch.end() == self.end
+        let batch = LeafBatch { first: self.first, before, bundle: leaves.to_vec() };
+        let roots = (batch.before.root(), batch.tree_before(self.end).root());
+        (bundle::is_complete(leaves)
+            && batch.end() == self.end
             && roots == (self.before, self.after))
-            .then_some(stretch)
+            .then_some(batch)
     }
 
     /// Returns the file offset just past this frame.
-    pub(super) fn behind(&self) -> u64 {
+    pub(super) fn end_offset(&self) -> u64 {
         self.offset + (HEADER_BYTES + self.body_bytes) as u64
     }
 }

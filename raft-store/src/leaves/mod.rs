@@ -23,7 +23,7 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
-pub use batch::Stretch;
-pub(crate) use segments::Surplus;
-pub use store::Unheld;
-pub(crate) use store::{LeafStore, is_full, root_in};
+pub use batch::LeafBatch;
+pub(crate) use segments::ExtraLeaves;
+pub use store::LeafError;
+pub(crate) use store::{LeafStore, is_disk_full, stored_root};

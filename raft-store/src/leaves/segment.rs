@@ -6,19 +6,19 @@ use std::ops::Range;
 
 use merkle_log::Hash;
 
-use super::frame::Frame;
+use super::frame::LeafFrame;
 
 /// The frames of an audit segment, sorted by last leaf. They may overlap, because leaves are
 /// rewritten after a crash.
 #[derive(Debug, Default)]
-pub(super) struct Frames(pub(super) Vec<Frame>);
+pub(super) struct FrameIndex(pub(super) Vec<LeafFrame>);
 
-impl Frames {
-    pub(super) fn add(&mut self, frame: Frame) {
+impl FrameIndex {
+    pub(super) fn add(&mut self, frame: LeafFrame) {
         self.0.insert(self.0.partition_point(|other| other.end <= frame.end), frame);
     }
 
-    pub(super) fn with(&self, leaf: u64) -> Option<Frame> {
+    pub(super) fn containing(&self, leaf: u64) -> Option<LeafFrame> {
         let later = &self.0[self.0.partition_point(|frame| frame.end <= leaf)..];
         later.iter().find(|frame| frame.first <= leaf).copied()
     }
@@ -26,7 +26,7 @@ impl Frames {
     /// Drops frames that belong to a different audit log, because their final Merkle root matches
     /// neither the trusted root nor the start of the next frame. A frame just before a gap cannot
     /// be checked this way, and is kept until the gap is filled.
-    pub(super) fn link(&mut self, trusted: Option<(u64, Hash)>) {
+    pub(super) fn retain_chained(&mut self, trusted: Option<(u64, Hash)>) {
         let (mut roots, mut has_forked) = (BTreeMap::from_iter(trusted), false);
         self.0.reverse();
         self.0.retain(|frame| {

@@ -10,15 +10,15 @@ use std::sync::Arc;
 use merkle_log::Hash;
 use wal::{DataFile, Files};
 
-use super::batch::Stretch;
-use super::frame::Frame;
-use super::segment::Frames;
+use super::batch::LeafBatch;
+use super::frame::LeafFrame;
+use super::segment::FrameIndex;
 use crate::metrics::{Damaged, SCRUB_DAMAGE};
-use crate::storage::files::{make_dir, read, remove_if_there};
+use crate::storage::files::{make_dir, read, remove_if_exists};
 
-const WHOLE: &str = "leaves";
-const PIECE: &str = "piece";
-const SIDECAR: &str = "idx";
+const COMPLETE_EXT: &str = "leaves";
+const PARTIAL_EXT: &str = "piece";
+const SIDECAR_EXT: &str = "idx";
 
 /// The maximum number of complete segments whose frame headers are cached, at 24 KiB each.
 const LOADED_MAX: usize = 32;
@@ -28,36 +28,36 @@ const BLOCK_BYTES: u64 = 4_096;
 
 /// What to do at startup with audit leaves on disk that are newer than the state machine.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Surplus {
+pub(crate) enum ExtraLeaves {
     /// Discard the extra leaves. Replaying the Raft log regenerates them.
-    Cut,
+    Truncate,
     /// Keep the extra leaves. A newer snapshot is about to be installed, so log replay will not
     /// regenerate them.
-    Kept,
+    Keep,
 }
 
 #[derive(Debug)]
-pub(super) struct Segments {
+pub(super) struct SegmentFiles {
     pub(super) files: Arc<dyn Files>,
     pub(super) dir: PathBuf,
     /// The number of audit leaves per segment.
     pub(super) width: u64,
     /// The complete segments, by first leaf index. Their frame headers are loaded on demand.
-    whole: BTreeMap<u64, Option<Frames>>,
+    complete: BTreeMap<u64, Option<FrameIndex>>,
     loaded: VecDeque<u64>,
-    pieces: BTreeMap<u64, Frames>,
+    partial: BTreeMap<u64, FrameIndex>,
     /// The files written since the last sync, each with the offset for its next frame.
     unsynced: BTreeMap<u64, (Arc<dyn DataFile>, u64)>,
 }
 
-impl Segments {
+impl SegmentFiles {
     /// Opens the segment files for an audit log of `size` leaves. `trusted` maps a segment to its
     /// end index and the trusted Merkle root at that index.
     pub(super) fn open(
         files: Arc<dyn Files>,
         dir: PathBuf,
         (width, size): (u64, u64),
-        surplus: Surplus,
+        surplus: ExtraLeaves,
         trusted: impl Fn(u64) -> Option<(u64, Hash)>,
     ) -> io::Result<Self> {
         let mut names = match files.list(&dir) {
@@ -66,7 +66,8 @@ impl Segments {
         };
         names.sort();
         let (whole, loaded, pieces, unsynced) = Default::default();
-        let mut all = Self { files, dir, width, whole, loaded, pieces, unsynced };
+        let mut all =
+            Self { files, dir, width, complete: whole, loaded, partial: pieces, unsynced };
         for (stem, kind) in names.iter().filter_map(|name| name.split_once('.')) {
             let first = u64::from_str_radix(stem, 16).ok();
             let Some(first) =
@@ -75,19 +76,20 @@ impl Segments {
                 continue;
             };
             match kind {
-                _ if first >= size && surplus == Surplus::Kept => {}
-                WHOLE | PIECE | SIDECAR if first >= size => {
+                _ if first >= size && surplus == ExtraLeaves::Keep => {}
+                COMPLETE_EXT | PARTIAL_EXT | SIDECAR_EXT if first >= size => {
                     all.files.remove(&all.path(first, kind))?;
                 }
-                WHOLE if first + width <= size => drop(all.whole.insert(first, None)),
-                WHOLE => {
-                    all.files.rename(&all.path(first, WHOLE), &all.path(first, PIECE))?;
-                    all.load_piece(first, surplus, trusted(first))?;
+                COMPLETE_EXT if first + width <= size => drop(all.complete.insert(first, None)),
+                COMPLETE_EXT => {
+                    all.files
+                        .rename(&all.path(first, COMPLETE_EXT), &all.path(first, PARTIAL_EXT))?;
+                    all.load_partial(first, surplus, trusted(first))?;
                 }
-                PIECE if all.whole.contains_key(&first) => {
+                PARTIAL_EXT if all.complete.contains_key(&first) => {
                     all.files.remove(&all.path(first, kind))?;
                 }
-                PIECE => all.load_piece(first, surplus, trusted(first))?,
+                PARTIAL_EXT => all.load_partial(first, surplus, trusted(first))?,
                 _ => {}
             }
         }
@@ -96,72 +98,76 @@ impl Segments {
 
     /// Loads an incomplete segment file. Every frame is verified, because the file may not have
     /// been synced.
-    fn load_piece(
+    fn load_partial(
         &mut self,
         segment: u64,
-        surplus: Surplus,
+        surplus: ExtraLeaves,
         mut trusted: Option<(u64, Hash)>,
     ) -> io::Result<()> {
-        let file = self.files.open(&self.path(segment, PIECE))?;
+        let file = self.files.open(&self.path(segment, PARTIAL_EXT))?;
         let (size, root) = trusted.unwrap_or_default();
-        let (mut frames, mut used) = (Frames::default(), 0);
-        for frame in
-            Frame::scan(&*file).unwrap_or_default().into_iter().filter(|frame| frame.first < size)
+        let (mut frames, mut used) = (FrameIndex::default(), 0);
+        for frame in LeafFrame::scan(&*file)
+            .unwrap_or_default()
+            .into_iter()
+            .filter(|frame| frame.first < size)
         {
-            used = frame.behind();
-            let Some(stretch) = frame.read(&*file, segment) else { continue };
+            used = frame.end_offset();
+            let Some(batch) = frame.read(&*file, segment) else { continue };
             // The audit log size recorded in the state may fall in the middle of a frame.
             if frame.end > size {
-                if stretch.tree_before(size).root() != root {
+                if batch.tree_before(size).root() != root {
                     continue;
                 }
                 trusted = Some((frame.end, frame.after));
             }
             frames.add(frame);
         }
-        frames.link(trusted);
+        frames.retain_chained(trusted);
         // Truncate only if no leaves are missing. Otherwise the rest of the file may hold their
         // last remains.
-        if surplus == Surplus::Cut && frames.holes(segment..size).is_empty() {
-            file.give_back(used)?;
+        if surplus == ExtraLeaves::Truncate && frames.holes(segment..size).is_empty() {
+            file.shrink_to(used)?;
         }
-        self.pieces.insert(segment, frames);
+        self.partial.insert(segment, frames);
         Ok(())
     }
 
     /// Reads the batch that contains `leaf`. If the segment is complete, `root` is its trusted
     /// Merkle root.
-    pub(super) fn read(&mut self, leaf: u64, root: Option<Hash>) -> io::Result<Option<Stretch>> {
+    pub(super) fn read(&mut self, leaf: u64, root: Option<Hash>) -> io::Result<Option<LeafBatch>> {
         let segment = self.segment_of(leaf);
-        let kind = if self.whole.contains_key(&segment) { WHOLE } else { PIECE };
+        let kind = if self.complete.contains_key(&segment) { COMPLETE_EXT } else { PARTIAL_EXT };
         let file = match self.files.open(&self.path(segment, kind)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 self.unsynced.remove(&segment);
-                if self.whole.remove(&segment).is_some() || self.pieces.remove(&segment).is_some() {
-                    self.damaged(segment)?;
+                if self.complete.remove(&segment).is_some()
+                    || self.partial.remove(&segment).is_some()
+                {
+                    self.mark_corrupt(segment)?;
                 }
                 return Ok(None);
             }
             file => file?,
         };
-        if let Some(None) = self.whole.get(&segment) {
-            self.load_whole(&*file, segment, root)?;
+        if let Some(None) = self.complete.get(&segment) {
+            self.load_complete(&*file, segment, root)?;
         }
         loop {
-            let whole = self.whole.get_mut(&segment).and_then(Option::as_mut);
-            let Some(frames) = whole.or(self.pieces.get_mut(&segment)) else { return Ok(None) };
-            let Some(frame) = frames.with(leaf) else { return Ok(None) };
-            if let Some(stretch) = frame.read(&*file, segment) {
-                return Ok(Some(stretch));
+            let whole = self.complete.get_mut(&segment).and_then(Option::as_mut);
+            let Some(frames) = whole.or(self.partial.get_mut(&segment)) else { return Ok(None) };
+            let Some(frame) = frames.containing(leaf) else { return Ok(None) };
+            if let Some(batch) = frame.read(&*file, segment) {
+                return Ok(Some(batch));
             }
             frames.0.retain(|other| *other != frame);
             if !frames.holes(frame.first..frame.end).is_empty() {
-                self.damaged(segment)?;
+                self.mark_corrupt(segment)?;
             }
         }
     }
 
-    fn load_whole(
+    fn load_complete(
         &mut self,
         file: &dyn DataFile,
         segment: u64,
@@ -169,75 +175,79 @@ impl Segments {
     ) -> io::Result<()> {
         if self.loaded.len() >= LOADED_MAX
             && let Some(frames) =
-                self.loaded.pop_front().and_then(|oldest| self.whole.get_mut(&oldest))
+                self.loaded.pop_front().and_then(|oldest| self.complete.get_mut(&oldest))
         {
             *frames = None;
         }
-        let (mut frames, end) = (Frames::default(), segment + self.width);
-        let found = Frame::scan(file).unwrap_or_default().into_iter();
+        let (mut frames, end) = (FrameIndex::default(), segment + self.width);
+        let found = LeafFrame::scan(file).unwrap_or_default().into_iter();
         found.filter(|frame| frame.end <= end).for_each(|frame| frames.add(frame));
-        frames.link(root.map(|root| (end, root)));
+        frames.retain_chained(root.map(|root| (end, root)));
         let is_whole = frames.holes(segment..end).is_empty();
-        self.whole.insert(segment, Some(frames));
+        self.complete.insert(segment, Some(frames));
         self.loaded.push_back(segment);
-        if is_whole { Ok(()) } else { self.damaged(segment) }
+        if is_whole { Ok(()) } else { self.mark_corrupt(segment) }
     }
 
     /// Reports a corrupt segment, and renames its file so that the next startup knows it is
     /// incomplete.
-    fn damaged(&mut self, segment: u64) -> io::Result<()> {
+    fn mark_corrupt(&mut self, segment: u64) -> io::Result<()> {
         SCRUB_DAMAGE[Damaged::Audit].inc();
         tracing::error!(
             segment,
             "leaves of the audit log are damaged and will be fetched from another member"
         );
-        if self.whole.contains_key(&segment) {
-            self.files.rename(&self.path(segment, WHOLE), &self.path(segment, PIECE))?;
-            self.pieces.insert(segment, self.whole.remove(&segment).flatten().unwrap_or_default());
+        if self.complete.contains_key(&segment) {
+            self.files
+                .rename(&self.path(segment, COMPLETE_EXT), &self.path(segment, PARTIAL_EXT))?;
+            self.partial
+                .insert(segment, self.complete.remove(&segment).flatten().unwrap_or_default());
         }
         Ok(())
     }
 
     /// Appends a batch of leaves to its segment file. `after` is the segment's Merkle root
     /// including the batch.
-    pub(super) fn write(&mut self, stretch: &Stretch, after: Hash) -> io::Result<()> {
-        let segment = self.segment_of(stretch.first);
-        if self.whole.contains_key(&segment) {
+    pub(super) fn write(&mut self, batch: &LeafBatch, after: Hash) -> io::Result<()> {
+        let segment = self.segment_of(batch.first);
+        if self.complete.contains_key(&segment) {
             return Ok(());
         }
         let (file, offset) = match self.unsynced.get(&segment) {
             Some(open) => open.clone(),
-            None => self.open_piece(segment)?,
+            None => self.open_partial(segment)?,
         };
         // Record the offset first, so that if this write fails the next one overwrites the partial
         // frame.
         self.unsynced.insert(segment, (Arc::clone(&file), offset));
-        let frame = Frame::write(&*file, offset, stretch, after)?;
-        self.unsynced.insert(segment, (file, frame.behind()));
-        let frames = self.pieces.entry(segment).or_default();
+        let frame = LeafFrame::write(&*file, offset, batch, after)?;
+        self.unsynced.insert(segment, (file, frame.end_offset()));
+        let frames = self.partial.entry(segment).or_default();
         let forks =
             frames.0.iter().any(|other| other.end == frame.first && other.after != frame.before);
         frames.add(frame);
         if forks {
-            frames.link(None);
-            self.damaged(segment)?;
+            frames.retain_chained(None);
+            self.mark_corrupt(segment)?;
         }
         // Syncing closes the files, which bounds the number of open descriptors.
         if self.unsynced.len() > 2 { self.sync() } else { Ok(()) }
     }
 
-    fn open_piece(&mut self, segment: u64) -> io::Result<(Arc<dyn DataFile>, u64)> {
-        let path = self.path(segment, PIECE);
+    fn open_partial(&mut self, segment: u64) -> io::Result<(Arc<dyn DataFile>, u64)> {
+        let path = self.path(segment, PARTIAL_EXT);
         let file = match self.files.open(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                self.pieces.remove(&segment);
+                self.partial.remove(&segment);
                 make_dir(&*self.files, &self.dir)?;
                 self.files.create(&path)?
             }
             file => file?,
         };
-        let known = self.pieces.get(&segment).and_then(|it| it.0.iter().map(Frame::behind).max());
-        let offset = Frame::free_from(&*file, known.unwrap_or(0))?.next_multiple_of(BLOCK_BYTES);
+        let known =
+            self.partial.get(&segment).and_then(|it| it.0.iter().map(LeafFrame::end_offset).max());
+        let offset =
+            LeafFrame::append_offset(&*file, known.unwrap_or(0))?.next_multiple_of(BLOCK_BYTES);
         Ok((file, offset))
     }
 
@@ -249,14 +259,17 @@ impl Segments {
             // Hide the error kind, so that callers do not retry as they would for a full disk. A
             // repeated fsync would falsely report success.
             file.sync_data().map_err(io::Error::other)?;
-            if self.pieces.contains_key(&segment)
+            if self.partial.contains_key(&segment)
                 && self.holes(segment..segment + self.width).is_empty()
             {
-                match self.files.rename(&self.path(segment, PIECE), &self.path(segment, WHOLE)) {
+                match self
+                    .files
+                    .rename(&self.path(segment, PARTIAL_EXT), &self.path(segment, COMPLETE_EXT))
+                {
                     Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                    renamed => renamed.map(|()| drop(self.whole.insert(segment, None)))?,
+                    renamed => renamed.map(|()| drop(self.complete.insert(segment, None)))?,
                 }
-                self.pieces.remove(&segment);
+                self.partial.remove(&segment);
             }
         }
         make_dir(&*self.files, &self.dir)?;
@@ -267,12 +280,12 @@ impl Segments {
 
     /// Returns the parts of `range` whose leaves are known to be missing, in ascending order.
     pub(super) fn holes(&self, range: Range<u64>) -> Vec<Range<u64>> {
-        let (mut holes, none) = (Vec::<Range<u64>>::new(), Frames::default());
+        let (mut holes, none) = (Vec::<Range<u64>>::new(), FrameIndex::default());
         let segments = (range.start / self.width..range.end.div_ceil(self.width))
             .map(|number| number * self.width);
-        for segment in segments.filter(|segment| !self.whole.contains_key(segment)) {
+        for segment in segments.filter(|segment| !self.complete.contains_key(segment)) {
             let part = segment.max(range.start)..(segment + self.width).min(range.end);
-            for hole in self.pieces.get(&segment).unwrap_or(&none).holes(part) {
+            for hole in self.partial.get(&segment).unwrap_or(&none).holes(part) {
                 match holes.last_mut() {
                     Some(last) if last.end == hole.start => last.end = hole.end,
                     Some(_) | None => holes.push(hole),
@@ -283,18 +296,18 @@ impl Segments {
     }
 
     pub(super) fn oldest(&self) -> Option<u64> {
-        self.whole.keys().take(1).chain(self.pieces.keys().take(1)).min().copied()
+        self.complete.keys().take(1).chain(self.partial.keys().take(1)).min().copied()
     }
 
     /// Deletes the segment files whose leaves all have an index below `leaf`.
     pub(super) fn remove_below(&mut self, leaf: u64) -> io::Result<()> {
         while let Some(segment) = self.oldest().filter(|oldest| oldest + self.width <= leaf) {
-            for kind in [SIDECAR, PIECE, WHOLE] {
-                remove_if_there(&*self.files, &self.path(segment, kind))?;
+            for kind in [SIDECAR_EXT, PARTIAL_EXT, COMPLETE_EXT] {
+                remove_if_exists(&*self.files, &self.path(segment, kind))?;
             }
             self.unsynced.remove(&segment);
-            self.pieces.remove(&segment);
-            self.whole.remove(&segment);
+            self.partial.remove(&segment);
+            self.complete.remove(&segment);
         }
         Ok(())
     }
@@ -303,20 +316,20 @@ impl Segments {
     /// verifies them again.
     pub(super) fn unload(&mut self) {
         for segment in self.loaded.drain(..) {
-            self.whole.entry(segment).and_modify(|frames| *frames = None);
+            self.complete.entry(segment).and_modify(|frames| *frames = None);
         }
     }
 
     /// Reads a segment's search index file. Its checksum covers the segment's Merkle root, so a
     /// file from another segment is rejected.
     pub(super) fn sidecar(&self, segment: u64, root: &Hash) -> Option<Vec<u8>> {
-        let file = read(&*self.files, &self.path(segment, SIDECAR)).ok()?;
+        let file = read(&*self.files, &self.path(segment, SIDECAR_EXT)).ok()?;
         let (bytes, sum) = file.split_last_chunk()?;
         (*sum == checksum(root, bytes)).then(|| bytes.to_vec())
     }
 
-    pub(super) fn keep_sidecar(&self, segment: u64, root: &Hash, bytes: &[u8]) -> io::Result<()> {
-        let file = self.files.create(&self.path(segment, SIDECAR))?;
+    pub(super) fn write_sidecar(&self, segment: u64, root: &Hash, bytes: &[u8]) -> io::Result<()> {
+        let file = self.files.create(&self.path(segment, SIDECAR_EXT))?;
         file.write_all_at(&[bytes, &checksum(root, bytes)].concat(), 0)
     }
 

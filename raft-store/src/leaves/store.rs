@@ -12,10 +12,10 @@ use merkle_log::{Hash, Subtree, bundle};
 use model::{AuditHead, Records, view};
 use wal::Files;
 
-use super::batch::Stretch;
+use super::batch::LeafBatch;
 use super::frame::BODY_MAX;
-use super::segments::{Segments, Surplus};
-use super::tail::Tail;
+use super::segments::{ExtraLeaves, SegmentFiles};
+use super::tail::LeafBuffer;
 use crate::config::Config;
 
 /// The delay between attempts to write to a full disk.
@@ -23,32 +23,32 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// An error from reading or storing audit leaves.
 #[derive(Debug, thiserror::Error)]
-pub enum Unheld {
+pub enum LeafError {
     #[error("this node does not have leaf {0} of the audit log")]
     Missing(u64),
     #[error("the leaves from {0} on do not hash to this node's audit log")]
-    Foreign(u64),
+    HashMismatch(u64),
     #[error("cannot access the audit files: {0}")]
     Io(#[from] io::Error),
 }
 
 /// Looks up a trusted Merkle hash in the replicated state, which stores those of whole segments and
 /// larger subtrees.
-pub(crate) type Roots<'a> = &'a dyn Fn(Subtree) -> Option<Hash>;
+pub(crate) type RootLookup<'a> = &'a dyn Fn(Subtree) -> Option<Hash>;
 
-pub(crate) fn is_full(error: &io::Error) -> bool {
+pub(crate) fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-pub(crate) fn root_in(records: &impl Records, subtree: Subtree) -> Option<Hash> {
+pub(crate) fn stored_root(records: &impl Records, subtree: Subtree) -> Option<Hash> {
     view::audit_subtree(records, subtree).ok().flatten()
 }
 
 #[derive(Debug)]
 pub(crate) struct LeafStore {
     /// Lock order: take this lock before `tail`, and never while holding the state's lock.
-    segments: Mutex<Segments>,
-    tail: Mutex<Tail>,
+    segments: Mutex<SegmentFiles>,
+    tail: Mutex<LeafBuffer>,
     is_closing: AtomicBool,
 }
 
@@ -56,7 +56,7 @@ impl LeafStore {
     pub(crate) fn open(
         config: &Config,
         records: &impl Records,
-        surplus: Surplus,
+        surplus: ExtraLeaves,
     ) -> io::Result<Self> {
         let (segments, tail) =
             load(Arc::clone(&config.files), config.audit_dir(), records, surplus)?;
@@ -77,8 +77,12 @@ impl LeafStore {
     pub(crate) fn resume(&self, records: &impl Records) -> io::Result<()> {
         self.sync()?;
         let mut segments = self.segments();
-        (*segments, *self.tail()) =
-            load(Arc::clone(&segments.files), segments.dir.clone(), records, Surplus::Cut)?;
+        (*segments, *self.tail()) = load(
+            Arc::clone(&segments.files),
+            segments.dir.clone(),
+            records,
+            ExtraLeaves::Truncate,
+        )?;
         Ok(())
     }
 
@@ -87,8 +91,8 @@ impl LeafStore {
         let closed = self.tail().closed.len();
         for _ in 0..closed {
             let mut segments = self.segments();
-            let Some((stretch, after)) = self.tail().closed.front().cloned() else { break };
-            segments.write(&stretch, after)?;
+            let Some((batch, after)) = self.tail().closed.front().cloned() else { break };
+            segments.write(&batch, after)?;
             self.tail().closed.pop_front();
         }
         Ok(())
@@ -100,7 +104,7 @@ impl LeafStore {
         self.tail().close();
         loop {
             match self.write().and_then(|()| self.segments().sync()) {
-                Err(error) if is_full(&error) && !self.is_closing.load(Ordering::Relaxed) => {
+                Err(error) if is_disk_full(&error) && !self.is_closing.load(Ordering::Relaxed) => {
                     std::thread::sleep(RETRY_INTERVAL);
                 }
                 synced => return synced,
@@ -114,19 +118,23 @@ impl LeafStore {
     }
 
     /// Returns the verified batch that contains `leaf`, from memory or from disk.
-    pub(crate) fn stretch(&self, leaf: u64, roots: Roots<'_>) -> Result<Stretch, Unheld> {
-        let recent = self.tail().with(leaf);
+    pub(crate) fn read_batch(
+        &self,
+        leaf: u64,
+        roots: RootLookup<'_>,
+    ) -> Result<LeafBatch, LeafError> {
+        let recent = self.tail().containing(leaf);
         let stored = || {
             let root = roots(self.segment_of(leaf));
-            self.segments().read(leaf, root)?.ok_or(Unheld::Missing(leaf))
+            self.segments().read(leaf, root)?.ok_or(LeafError::Missing(leaf))
         };
         recent.map_or_else(stored, Ok)
     }
 
     /// Stores leaves from a peer or an archive, after verifying them against a locally trusted
     /// Merkle hash.
-    pub(crate) fn fill(&self, stretch: &Stretch, roots: Roots<'_>) -> Result<(), Unheld> {
-        let (first, end) = (stretch.first, stretch.end());
+    pub(crate) fn fill(&self, batch: &LeafBatch, roots: RootLookup<'_>) -> Result<(), LeafError> {
+        let (first, end) = (batch.first, batch.end());
         let (size, newest) = {
             let tail = self.tail();
             (tail.size, tail.tree.root())
@@ -134,23 +142,23 @@ impl LeafStore {
         let segment = self.segment_of(first.min(size));
         let is_well_formed = (first.saturating_add(1)..=size.min(segment.leaves().end))
             .contains(&end)
-            && stretch.before.size() == first - segment.leaves().start
-            && stretch.bundle.len() <= BODY_MAX / 2
-            && bundle::is_whole(&stretch.bundle);
+            && batch.before.size() == first - segment.leaves().start
+            && batch.bundle.len() <= BODY_MAX / 2
+            && bundle::is_complete(&batch.bundle);
         if !is_well_formed {
-            return Err(Unheld::Foreign(first));
+            return Err(LeafError::HashMismatch(first));
         }
         let trusted = if end == segment.leaves().end {
-            roots(segment).ok_or(Unheld::Missing(end))?
+            roots(segment).ok_or(LeafError::Missing(end))?
         } else if end == size {
             newest
         } else {
-            self.stretch(end, roots)?.tree_before(end).root()
+            self.read_batch(end, roots)?.tree_before(end).root()
         };
-        if stretch.tree_before(end).root() != trusted {
-            return Err(Unheld::Foreign(first));
+        if batch.tree_before(end).root() != trusted {
+            return Err(LeafError::HashMismatch(first));
         }
-        Ok(self.segments().write(stretch, trusted)?)
+        Ok(self.segments().write(batch, trusted)?)
     }
 
     /// Syncs the segment files, without writing the leaves that are still in memory.
@@ -181,8 +189,8 @@ impl LeafStore {
         self.segments().sidecar(segment, root)
     }
 
-    pub(crate) fn keep_sidecar(&self, segment: u64, root: &Hash, bytes: &[u8]) -> io::Result<()> {
-        self.segments().keep_sidecar(segment, root, bytes)
+    pub(crate) fn write_sidecar(&self, segment: u64, root: &Hash, bytes: &[u8]) -> io::Result<()> {
+        self.segments().write_sidecar(segment, root, bytes)
     }
 
     pub(crate) fn segment_of(&self, leaf: u64) -> Subtree {
@@ -190,7 +198,7 @@ impl LeafStore {
         Subtree { level, index: leaf >> level }
     }
 
-    fn segments(&self) -> MutexGuard<'_, Segments> {
+    fn segments(&self) -> MutexGuard<'_, SegmentFiles> {
         let mut segments = self.segments.lock().unwrap_or_else(PoisonError::into_inner);
         // The segment size is unknown until the first leaf is applied. It is copied here because
         // the state machine must not wait for the `segments` lock.
@@ -198,7 +206,7 @@ impl LeafStore {
         segments
     }
 
-    fn tail(&self) -> MutexGuard<'_, Tail> {
+    fn tail(&self) -> MutexGuard<'_, LeafBuffer> {
         self.tail.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -207,18 +215,18 @@ fn load(
     files: Arc<dyn Files>,
     dir: PathBuf,
     records: &impl Records,
-    surplus: Surplus,
-) -> io::Result<(Segments, Tail)> {
+    surplus: ExtraLeaves,
+) -> io::Result<(SegmentFiles, LeafBuffer)> {
     let head = view::audit_head(records).map_err(io::Error::other)?;
-    let tail = Tail::behind(&head.unwrap_or_default());
+    let tail = LeafBuffer::starting_after(&head.unwrap_or_default());
     let trusted = |first: u64| {
         let segment = Subtree { level: tail.level, index: first >> tail.level };
         let end = segment.leaves().end;
         Some(if end <= tail.size {
-            (end, root_in(records, segment)?)
+            (end, stored_root(records, segment)?)
         } else {
             (tail.size, tail.tree.root())
         })
     };
-    Ok((Segments::open(files, dir, (1 << tail.level, tail.size), surplus, trusted)?, tail))
+    Ok((SegmentFiles::open(files, dir, (1 << tail.level, tail.size), surplus, trusted)?, tail))
 }

@@ -7,28 +7,28 @@ use std::sync::Arc;
 use merkle_log::{Frontier, Hash, bundle};
 use model::AuditHead;
 
-use super::batch::Stretch;
+use super::batch::LeafBatch;
 use super::frame::BODY_MAX;
 
 #[derive(Debug)]
-pub(super) struct Tail {
+pub(super) struct LeafBuffer {
     /// The base-2 logarithm of the number of leaves per segment.
     pub(super) level: u32,
     pub(super) size: u64,
     /// The Merkle frontier of the newest segment.
     pub(super) tree: Frontier,
-    open: Stretch,
+    open: LeafBatch,
     /// Finished batches waiting to be written, each with the segment's Merkle root at its end.
-    pub(super) closed: VecDeque<(Arc<Stretch>, Hash)>,
+    pub(super) closed: VecDeque<(Arc<LeafBatch>, Hash)>,
     /// The total size of all leaves appended to this buffer.
     pub(super) bytes: u64,
 }
 
-impl Tail {
-    pub(super) fn behind(head: &AuditHead) -> Self {
+impl LeafBuffer {
+    pub(super) fn starting_after(head: &AuditHead) -> Self {
         let (level, size) = (head.segment_level, head.tree.size());
         let tree = head.tree.below(level);
-        let open = Stretch { first: size, before: tree.clone(), bundle: Vec::new() };
+        let open = LeafBatch { first: size, before: tree.clone(), bundle: Vec::new() };
         Self { level, size, tree, open, closed: VecDeque::new(), bytes: 0 }
     }
 
@@ -50,7 +50,7 @@ impl Tail {
                 let since = unhashed.by_ref().take(std::mem::take(&mut count));
                 if zeros < self.level && self.size == head.tree.size() >> height << height {
                     since.for_each(drop);
-                    self.tree = head.tree.below(self.level).down_to(height);
+                    self.tree = head.tree.below(self.level).truncate_to_level(height);
                 } else {
                     since.for_each(|leaf| self.tree.push(leaf));
                 }
@@ -65,7 +65,7 @@ impl Tail {
             let after = self.tree.root();
             self.tree = self.tree.below(self.level);
             let bundle = Vec::with_capacity(self.open.bundle.len() / 8 * 9);
-            let next = Stretch { first: self.size, before: self.tree.clone(), bundle };
+            let next = LeafBatch { first: self.size, before: self.tree.clone(), bundle };
             self.closed.push_back((Arc::new(std::mem::replace(&mut self.open, next)), after));
         }
     }
@@ -74,8 +74,8 @@ impl Tail {
         self.closed.front().map_or(self.open.first, |(oldest, _)| oldest.first)
     }
 
-    pub(super) fn with(&self, leaf: u64) -> Option<Stretch> {
-        let all = self.closed.iter().map(|(stretch, _)| &**stretch).chain([&self.open]);
-        all.rev().find(|stretch| stretch.first <= leaf).filter(|_| leaf < self.size).cloned()
+    pub(super) fn containing(&self, leaf: u64) -> Option<LeafBatch> {
+        let all = self.closed.iter().map(|(batch, _)| &**batch).chain([&self.open]);
+        all.rev().find(|batch| batch.first <= leaf).filter(|_| leaf < self.size).cloned()
     }
 }

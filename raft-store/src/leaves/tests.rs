@@ -10,8 +10,8 @@ use model::{BeginAudit, Command, SwitchFormat};
 use model_types::{ClusterId, Lineage, NodeId};
 use wal::DataFile;
 
-use super::frame::Frame;
-use super::{LeafStore, Stretch, Surplus, Unheld, root_in};
+use super::frame::LeafFrame;
+use super::{ExtraLeaves, LeafBatch, LeafError, LeafStore, stored_root};
 use crate::Config;
 use crate::tests::commands;
 
@@ -19,14 +19,14 @@ const LEVEL: u32 = 4;
 
 type Map = BTreeMap<Vec<u8>, Vec<u8>>;
 
-struct Scene {
+struct AuditFixture {
     config: Config,
     records: Map,
     leaves: Vec<Vec<u8>>,
     _dir: tempfile::TempDir,
 }
 
-impl Scene {
+impl AuditFixture {
     /// Builds an audit log of `size` leaves in memory, without files. Logs with different names
     /// differ from the first leaf on.
     fn new(name: &str, size: usize) -> Self {
@@ -65,22 +65,22 @@ impl Scene {
     }
 
     fn write(&self, log: &Self) -> LeafStore {
-        let store = LeafStore::open(&self.config, &Map::new(), Surplus::Cut).unwrap();
+        let store = LeafStore::open(&self.config, &Map::new(), ExtraLeaves::Truncate).unwrap();
         store.append(&log.head(), &log.bundle(0));
         store.sync().unwrap();
         store
     }
 
     fn open(&self) -> LeafStore {
-        LeafStore::open(&self.config, &self.records, Surplus::Cut).unwrap()
+        LeafStore::open(&self.config, &self.records, ExtraLeaves::Truncate).unwrap()
     }
 
-    fn stretch(&self, store: &LeafStore, leaf: u64) -> Result<Stretch, Unheld> {
-        store.stretch(leaf, &|subtree| root_in(&self.records, subtree))
+    fn read_batch(&self, store: &LeafStore, leaf: u64) -> Result<LeafBatch, LeafError> {
+        store.read_batch(leaf, &|subtree| stored_root(&self.records, subtree))
     }
 
-    fn fill(&self, store: &LeafStore, stretch: &Stretch) -> Result<(), Unheld> {
-        store.fill(stretch, &|subtree| root_in(&self.records, subtree))
+    fn fill(&self, store: &LeafStore, batch: &LeafBatch) -> Result<(), LeafError> {
+        store.fill(batch, &|subtree| stored_root(&self.records, subtree))
     }
 
     /// Returns the indexes of unreadable leaves. Asserts that the store reports exactly those as
@@ -88,9 +88,9 @@ impl Scene {
     fn missing(&self, store: &LeafStore) -> Vec<u64> {
         let mut missing = Vec::new();
         for (index, leaf) in (0..).zip(&self.leaves) {
-            match self.stretch(store, index) {
-                Ok(stretch) => {
-                    assert!(stretch.leaves().any(|it| it == (index, leaf)), "leaf {index}");
+            match self.read_batch(store, index) {
+                Ok(batch) => {
+                    assert!(batch.leaves().any(|it| it == (index, leaf)), "leaf {index}");
                 }
                 Err(_) => missing.push(index),
             }
@@ -101,10 +101,10 @@ impl Scene {
 }
 
 #[test]
-fn files_that_are_ahead_of_the_state_go_on_from_its_size() {
-    let whole = Scene::new("a", 38);
+fn files_ahead_of_the_state_resume_at_its_size() {
+    let whole = AuditFixture::new("a", 38);
     for size in 1..38 {
-        let earlier = Scene::new("a", size);
+        let earlier = AuditFixture::new("a", size);
         earlier.write(&whole);
         let store = earlier.open();
         assert!(earlier.missing(&store).is_empty(), "cut to {size}");
@@ -112,7 +112,10 @@ fn files_that_are_ahead_of_the_state_go_on_from_its_size() {
         store.sync().unwrap();
         assert!(
             whole
-                .missing(&LeafStore::open(&earlier.config, &whole.records, Surplus::Cut).unwrap())
+                .missing(
+                    &LeafStore::open(&earlier.config, &whole.records, ExtraLeaves::Truncate)
+                        .unwrap()
+                )
                 .is_empty(),
             "cut to {size}"
         );
@@ -120,41 +123,42 @@ fn files_that_are_ahead_of_the_state_go_on_from_its_size() {
 }
 
 #[test]
-fn a_changed_byte_costs_one_stretch_until_a_peer_repairs_it() {
-    let (scene, peer) = (Scene::new("a", 26), Scene::new("a", 26));
-    let of_peer = peer.write(&peer);
+fn corrupt_byte_loses_one_batch_until_a_peer_repairs_it() {
+    let (fixture, peer) = (AuditFixture::new("a", 26), AuditFixture::new("a", 26));
+    let peer_store = peer.write(&peer);
     for name in ["0000000000000000.leaves", "0000000000000010.piece"] {
         let whole = fs::read(peer.config.audit_dir().join(name)).unwrap();
         for at in (0..whole.len()).step_by(13) {
-            scene.write(&scene);
+            fixture.write(&fixture);
             let mut damaged = whole.clone();
             damaged[at] ^= 1;
-            fs::write(scene.config.audit_dir().join(name), damaged).unwrap();
-            let store = scene.open();
-            let missing = scene.missing(&store);
+            fs::write(fixture.config.audit_dir().join(name), damaged).unwrap();
+            let store = fixture.open();
+            let missing = fixture.missing(&store);
             assert!((1..=4).contains(&missing.len()), "{name} at {at}: {missing:?}");
-            scene.fill(&store, &peer.stretch(&of_peer, missing[0]).unwrap()).unwrap();
+            fixture.fill(&store, &peer.read_batch(&peer_store, missing[0]).unwrap()).unwrap();
             store.sync().unwrap();
-            assert!(scene.missing(&scene.open()).is_empty(), "{name} at {at}");
+            assert!(fixture.missing(&fixture.open()).is_empty(), "{name} at {at}");
         }
     }
 }
 
 #[test]
-fn another_history_is_taken_neither_from_a_peer_nor_from_the_disk() {
-    let (joiner, peer, liar) = (Scene::new("a", 26), Scene::new("a", 26), Scene::new("b", 26));
-    let (store, of_peer, of_liar) = (joiner.open(), peer.write(&peer), liar.write(&liar));
+fn leaves_of_another_log_are_rejected_from_peer_and_disk() {
+    let (joiner, peer, liar) =
+        (AuditFixture::new("a", 26), AuditFixture::new("a", 26), AuditFixture::new("b", 26));
+    let (store, peer_store, forged_store) = (joiner.open(), peer.write(&peer), liar.write(&liar));
     while let Some(last) = joiner.missing(&store).pop() {
-        let good = peer.stretch(&of_peer, last).unwrap();
+        let good = peer.read_batch(&peer_store, last).unwrap();
         let mut changed = good.clone();
         changed.bundle[9] ^= 1;
         let lies = [
             changed,
-            liar.stretch(&of_liar, last).unwrap(),
-            Stretch { first: u64::MAX, ..good.clone() },
+            liar.read_batch(&forged_store, last).unwrap(),
+            LeafBatch { first: u64::MAX, ..good.clone() },
         ];
         for lie in lies.iter().filter(|lie| **lie != good) {
-            assert!(matches!(joiner.fill(&store, lie), Err(Unheld::Foreign(_))), "{lie:?}");
+            assert!(matches!(joiner.fill(&store, lie), Err(LeafError::HashMismatch(_))), "{lie:?}");
         }
         joiner.fill(&store, &good).unwrap();
     }
@@ -192,17 +196,17 @@ fn a_bad_sector_costs_only_the_frames_in_it() {
     let file = BadSector(tempfile::tempfile().unwrap(), 8_192..12_288);
     let (mut before, mut offset, mut spared) = (merkle_log::Frontier::default(), 0, Vec::new());
     for first in 0..40 {
-        let mut stretch = Stretch { first, before, bundle: Vec::new() };
-        bundle::push(&mut stretch.bundle, &[7; 500]);
-        before = stretch.tree_before(first + 1);
-        let behind = Frame::write(&file, offset, &stretch, before.root()).unwrap().behind();
+        let mut batch = LeafBatch { first, before, bundle: Vec::new() };
+        bundle::push(&mut batch.bundle, &[7; 500]);
+        before = batch.tree_before(first + 1);
+        let behind = LeafFrame::write(&file, offset, &batch, before.root()).unwrap().end_offset();
         if behind <= file.1.start || file.1.end <= offset {
             spared.push(first);
         }
         offset = behind;
     }
-    let frames = Frame::scan(&file).unwrap();
+    let frames = LeafFrame::scan(&file).unwrap();
     let read = frames.iter().filter_map(|frame| frame.read(&file, 0));
-    assert_eq!(read.map(|stretch| stretch.first).collect::<Vec<_>>(), spared);
+    assert_eq!(read.map(|batch| batch.first).collect::<Vec<_>>(), spared);
     assert!((30..40).contains(&spared.len()), "{spared:?}");
 }

@@ -12,35 +12,37 @@ use std::time::Duration;
 use model_types::NodeId;
 use tokio::task::JoinSet;
 
-use crate::consensus::messages::Message;
+use crate::consensus::messages::RaftMessage;
 use crate::error::OpenError;
-use crate::fencing::fence::Doubts;
-use crate::fencing::promises::Promised;
-use crate::recovery::peer_client::OtherMembers;
+use crate::fencing::fence::FenceState;
+use crate::fencing::promises::PeerPromises;
+use crate::recovery::peer_client::RecoveryClient;
 
 /// How long to wait for the peers, which are queried in parallel. A running peer responds within
 /// one round trip.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Checks this node's disk against each reachable peer's record of its votes and acknowledgements.
 /// Returns the peers that responded.
 pub(crate) async fn compare(
-    doubts: &Doubts,
-    others: &OtherMembers,
+    fence_state: &FenceState,
+    others: &RecoveryClient,
 ) -> Result<Vec<NodeId>, OpenError> {
-    let mut asked = JoinSet::new();
+    let mut requests = JoinSet::new();
     for other in others.known() {
         let others = others.clone();
-        asked.spawn(async move {
-            let promised = others.ask::<Promised>(&other, &Message::Promised, ANSWER_TIMEOUT).await;
+        requests.spawn(async move {
+            let promised = others
+                .query::<PeerPromises>(&other, &RaftMessage::Promised, RESPONSE_TIMEOUT)
+                .await;
             (other.node, promised)
         });
     }
     let mut compared = Vec::new();
-    while let Some(answer) = asked.join_next().await {
-        match answer {
+    while let Some(response) = requests.join_next().await {
+        match response {
             Ok((node, Ok(promised))) => {
-                doubts.hear(node, &promised)?;
+                fence_state.check_report(node, &promised)?;
                 compared.push(node);
             }
             Ok((node, Err(why))) => {

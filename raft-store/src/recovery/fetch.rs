@@ -15,11 +15,11 @@ use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{Instant, sleep};
 use transport::CallError;
 
-use crate::consensus::messages::Message;
-use crate::consensus::messages::{Offer, Part};
-use crate::recovery::peer_client::{OtherMember, OtherMembers};
+use crate::consensus::messages::RaftMessage;
+use crate::consensus::messages::{SnapshotOffer, SnapshotPart};
+use crate::recovery::peer_client::{KnownPeer, RecoveryClient};
 use crate::snapshots::{SnapshotDirectory, SnapshotFile};
-use crate::storage::files::Writer;
+use crate::storage::files::FileWriter;
 use crate::types::index_of;
 
 /// How long to keep asking peers for a snapshot. They may still be starting up themselves.
@@ -34,36 +34,36 @@ const RETRIES_MAX: u32 = 10;
 #[derive(Debug, Error)]
 pub(crate) enum FetchError {
     #[error("no download from another member was attempted")]
-    NotAsked,
+    NotAttempted,
     #[error("this node knows no other member")]
     NoMember,
     #[error("no other member offered a recent enough snapshot")]
-    NoneReaches,
+    NoRecentSnapshot,
     #[error("the snapshot of node {node} could not be fetched: {source}")]
     Download { node: NodeId, source: DownloadError },
     #[error("the fetched snapshot could not be stored: {0}")]
-    NotKept(io::Error),
+    StoreFailed(io::Error),
 }
 
 #[derive(Debug, Error)]
 pub(crate) enum DownloadError {
     #[error("the file is truncated")]
-    Short,
+    Truncated,
     #[error("the file does not match the offered snapshot")]
-    Other,
+    MetadataMismatch,
     #[error(transparent)]
     Call(#[from] CallError),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-pub(crate) struct Fetcher {
-    pub(crate) others: OtherMembers,
+pub(crate) struct SnapshotFetcher {
+    pub(crate) others: RecoveryClient,
     /// The runtime that runs the download and keeps the connections it opens.
     pub(crate) runtime: Handle,
 }
 
-impl Fetcher {
+impl SnapshotFetcher {
     /// Downloads a snapshot that includes log entry `index` into the snapshot directory. Blocks the
     /// calling thread.
     pub(crate) fn fetch(
@@ -73,13 +73,13 @@ impl Fetcher {
     ) -> Result<(), FetchError> {
         let found =
             self.runtime.block_on(self.fetch_from(&self.others.known(), snapshots, index))?;
-        snapshots.add(&found).map(drop).map_err(FetchError::NotKept)
+        snapshots.add(&found).map(drop).map_err(FetchError::StoreFailed)
     }
 
     /// Downloads a snapshot that includes log entry `index` into a temporary file, and verifies it.
     pub(crate) async fn fetch_from(
         &self,
-        others: &[OtherMember],
+        others: &[KnownPeer],
         snapshots: &SnapshotDirectory,
         index: u64,
     ) -> Result<SnapshotFile, FetchError> {
@@ -87,7 +87,7 @@ impl Fetcher {
         if others.is_empty() {
             return Err(FetchError::NoMember);
         }
-        let mut why = FetchError::NoneReaches;
+        let mut why = FetchError::NoRecentSnapshot;
         while Instant::now() < deadline {
             for (other, offer) in self.offers(others, index).await {
                 let (node, index) = (other.node, index_of(offer.meta.last_log_id.as_ref()));
@@ -107,18 +107,18 @@ impl Fetcher {
 
     /// Asks the peers for snapshots that include log entry `index`, and returns their offers,
     /// newest first.
-    async fn offers(&self, others: &[OtherMember], index: u64) -> Vec<(OtherMember, Offer)> {
-        let mut asked = JoinSet::new();
+    async fn offers(&self, others: &[KnownPeer], index: u64) -> Vec<(KnownPeer, SnapshotOffer)> {
+        let mut requests = JoinSet::new();
         for other in others.iter().cloned() {
             let others = self.others.clone();
-            asked.spawn(async move {
-                let offer: Option<Offer> =
-                    others.ask(&other, &Message::Offer, OFFER_TIMEOUT).await.ok()?;
+            requests.spawn(async move {
+                let offer: Option<SnapshotOffer> =
+                    others.query(&other, &RaftMessage::SnapshotOffer, OFFER_TIMEOUT).await.ok()?;
                 Some((other, offer?))
             });
         }
-        let mut offers: Vec<_> = asked.join_all().await.into_iter().flatten().collect();
-        let reach = |offer: &Offer| index_of(offer.meta.last_log_id.as_ref());
+        let mut offers: Vec<_> = requests.join_all().await.into_iter().flatten().collect();
+        let reach = |offer: &SnapshotOffer| index_of(offer.meta.last_log_id.as_ref());
         offers.retain(|(_, offer)| reach(offer) >= index);
         offers.sort_by_key(|(_, offer)| std::cmp::Reverse(reach(offer)));
         offers
@@ -126,24 +126,27 @@ impl Fetcher {
 
     async fn download(
         &self,
-        other: &OtherMember,
-        offer: &Offer,
+        other: &KnownPeer,
+        offer: &SnapshotOffer,
         snapshots: &SnapshotDirectory,
     ) -> Result<SnapshotFile, DownloadError> {
         let temporary = snapshots.temporary_path();
         let fetched = async {
-            let mut file = Writer::create(snapshots.disk(), &temporary)?;
+            let mut file = FileWriter::create(snapshots.disk(), &temporary)?;
             let (mut offset, mut retries) = (0, 0);
             while offset < offer.bytes {
-                let part = Message::Part(Part { snapshot: offer.meta.last_log_id, offset });
+                let part = RaftMessage::SnapshotPart(SnapshotPart {
+                    snapshot: offer.meta.last_log_id,
+                    offset,
+                });
                 match self.others.call(other, &part, PART_TIMEOUT).await {
-                    Ok(bytes) if bytes.is_empty() => return Err(DownloadError::Short),
+                    Ok(bytes) if bytes.is_empty() => return Err(DownloadError::Truncated),
                     Ok(bytes) => {
                         file.write_all(&bytes)?;
                         offset += bytes.len() as u64;
                         retries = 0;
                     }
-                    Err(error @ CallError::Refused(_)) => return Err(error.into()),
+                    Err(error @ CallError::Rejected(_)) => return Err(error.into()),
                     Err(error) if retries == RETRIES_MAX => return Err(error.into()),
                     Err(_) => {
                         retries += 1;
@@ -154,7 +157,7 @@ impl Fetcher {
             let found =
                 block_in_place(|| file.finish().and_then(|()| snapshots.verify(&temporary)))?;
             if found.meta != offer.meta {
-                return Err(DownloadError::Other);
+                return Err(DownloadError::MetadataMismatch);
             }
             Ok(found)
         };

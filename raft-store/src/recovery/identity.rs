@@ -13,15 +13,15 @@ use crate::storage::files::write_durably;
 /// format.
 #[derive(Debug, Deserialize, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct Identity {
+pub(crate) struct ReplicaIdentity {
     format: u32,
     cluster: String,
     lineage: String,
     node: u64,
 }
 
-impl Identity {
-    pub(crate) fn of(config: &Config) -> Self {
+impl ReplicaIdentity {
+    pub(crate) fn from_config(config: &Config) -> Self {
         Self {
             format: 1,
             cluster: config.cluster.to_string(),
@@ -49,7 +49,7 @@ impl Identity {
             let (file, supported) = (dir.join("node.json"), self.format);
             return Err(OpenError::NewerFile { file, found: format, supported });
         }
-        let foreign = |what: String| OpenError::Foreign { dir: dir.to_path_buf(), what };
+        let foreign = |what: String| OpenError::WrongReplica { dir: dir.to_path_buf(), what };
         let found: Self = serde_json::from_slice(found)
             .map_err(|error| foreign(format!("cannot parse node.json: {error}")))?;
         if found != *self {

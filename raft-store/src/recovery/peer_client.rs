@@ -9,15 +9,15 @@ use model_types::NodeId;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 use tokio::time::Instant;
-use transport::{CallError, Lane, Peers};
+use transport::{CallError, Channel, Peers};
 
-use crate::config::Addresses;
-use crate::consensus::messages::Message;
+use crate::config::AddressBook;
+use crate::consensus::messages::RaftMessage;
 use crate::storage::codec::{decode, encode};
 
 /// An RPC to a peer failed, or its response could not be decoded.
 #[derive(Debug, Error)]
-pub(crate) enum AskError {
+pub(crate) enum QueryError {
     #[error(transparent)]
     Call(#[from] CallError),
     #[error(transparent)]
@@ -25,46 +25,46 @@ pub(crate) enum AskError {
 }
 
 #[derive(Clone)]
-pub(crate) struct OtherMembers {
-    pub(crate) me: NodeId,
+pub(crate) struct RecoveryClient {
+    pub(crate) own_id: NodeId,
     pub(crate) peers: Peers,
-    pub(crate) addresses: Arc<dyn Addresses>,
+    pub(crate) addresses: Arc<dyn AddressBook>,
 }
 
 /// A member whose address is known.
 #[derive(Clone, Debug)]
-pub(crate) struct OtherMember {
+pub(crate) struct KnownPeer {
     pub(crate) node: NodeId,
     address: String,
 }
 
-impl OtherMembers {
-    pub(crate) fn known(&self) -> Vec<OtherMember> {
-        let members = self.addresses.members().into_iter().filter(|node| *node != self.me);
-        let known = |node| Some(OtherMember { node, address: self.addresses.peer_address(node)? });
+impl RecoveryClient {
+    pub(crate) fn known(&self) -> Vec<KnownPeer> {
+        let members = self.addresses.members().into_iter().filter(|node| *node != self.own_id);
+        let known = |node| Some(KnownPeer { node, address: self.addresses.peer_address(node)? });
         members.filter_map(known).collect()
     }
 
-    pub(crate) fn find(&self, node: NodeId) -> Option<OtherMember> {
+    pub(crate) fn find(&self, node: NodeId) -> Option<KnownPeer> {
         self.known().into_iter().find(|other| other.node == node)
     }
 
-    pub(crate) async fn ask<T: DeserializeOwned>(
+    pub(crate) async fn query<T: DeserializeOwned>(
         &self,
-        other: &OtherMember,
-        question: &Message,
+        other: &KnownPeer,
+        request: &RaftMessage,
         within: Duration,
-    ) -> Result<T, AskError> {
-        Ok(decode(&self.call(other, question, within).await?)?)
+    ) -> Result<T, QueryError> {
+        Ok(decode(&self.call(other, request, within).await?)?)
     }
 
     pub(crate) async fn call(
         &self,
-        other: &OtherMember,
-        question: &Message,
+        other: &KnownPeer,
+        request: &RaftMessage,
         within: Duration,
     ) -> Result<Bytes, CallError> {
-        let (question, deadline) = (Bytes::from(encode(question)), Instant::now() + within);
-        self.peers.call(other.node.0, &other.address, Lane::Raft, question, deadline).await
+        let (request, deadline) = (Bytes::from(encode(request)), Instant::now() + within);
+        self.peers.call(other.node.0, &other.address, Channel::Raft, request, deadline).await
     }
 }

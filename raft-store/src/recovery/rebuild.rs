@@ -10,19 +10,19 @@ use super::fetch::FetchError;
 use crate::error::OpenError;
 use crate::recovery::report::RecoveryPath;
 use crate::snapshots::{SnapshotDirectory, SnapshotFile};
-use crate::state::{Generations, Loaded, Unopened};
-use crate::storage::corruption::Damage;
+use crate::state::{GenerationError, Generations, OpenGeneration};
+use crate::storage::corruption::Corruption;
 
 /// A second corruption within this period is treated as a hardware fault, and the node does not
 /// start.
-const DAMAGE_SPAN: Duration = Duration::from_hours(1);
+const REPEAT_CORRUPTION_WINDOW: Duration = Duration::from_hours(1);
 
 /// A callback that downloads a peer's snapshot that includes the given log index.
-pub(crate) type Fetch<'a> = &'a dyn Fn(&SnapshotDirectory, u64) -> Result<(), FetchError>;
+pub(crate) type FetchSnapshot<'a> = &'a dyn Fn(&SnapshotDirectory, u64) -> Result<(), FetchError>;
 
 /// A snapshot download callback that always fails, for recovery without peers.
 pub(crate) fn no_peers(_: &SnapshotDirectory, _: u64) -> Result<(), FetchError> {
-    Err(FetchError::NotAsked)
+    Err(FetchError::NotAttempted)
 }
 
 /// Opens or rebuilds the state. Also returns how it was recovered and, after a rebuild, what was
@@ -31,8 +31,8 @@ pub(super) fn open_state(
     generations: &Generations,
     snapshots: &SnapshotDirectory,
     log: &wal::Log,
-    fetch: Fetch<'_>,
-) -> Result<(Loaded, RecoveryPath, Option<String>), OpenError> {
+    fetch: FetchSnapshot<'_>,
+) -> Result<(OpenGeneration, RecoveryPath, Option<String>), OpenError> {
     let purged = log.state().purged.map_or(0, |purged| purged.index);
     let current = match generations.current() {
         // A corrupt `CURRENT` file is not fatal, because the state can be rebuilt without it.
@@ -46,27 +46,31 @@ pub(super) fn open_state(
     let exists = generations.exists(number);
     let found = match current {
         Some(current) if exists => generations.open(&current, snapshots),
-        Some(_) | None => Err(Unopened::Damaged(Damage::new("the state directory is missing"))),
+        Some(_) | None => {
+            Err(GenerationError::Corrupt(Corruption::new("the state directory is missing")))
+        }
     };
     let why = match found {
-        Ok(loaded) if loaded.note.index() >= purged => {
+        Ok(loaded) if loaded.meta.index() >= purged => {
             generations.remove_others(number);
             return Ok((loaded, RecoveryPath::Whole, None));
         }
         Ok(loaded) => {
-            let applied = loaded.note.index();
+            let applied = loaded.meta.index();
             format!("the state ends at index {applied}, but the log is purged up to {purged}")
         }
-        Err(Unopened::Damaged(damage)) => damage.to_string(),
-        Err(Unopened::Marker(error)) => return Err(OpenError::io(generations.path(0))(error)),
+        Err(GenerationError::Corrupt(damage)) => damage.to_string(),
+        Err(GenerationError::Marker(error)) => {
+            return Err(OpenError::io(generations.path(0))(error));
+        }
     };
     tracing::error!(generation = number, %why, "the state is damaged and will be rebuilt");
     // If the state's directory is gone, an interrupted startup has already quarantined it. Do not
     // count that as a second corruption.
     if exists {
-        if generations.quarantined_within(DAMAGE_SPAN) > 0 {
+        if generations.quarantined_within(REPEAT_CORRUPTION_WINDOW) > 0 {
             let quarantine = generations.quarantine_dir().to_path_buf();
-            return Err(OpenError::DamagedAgain { why, quarantine });
+            return Err(OpenError::RepeatedCorruption { why, quarantine });
         }
         let moved = generations.quarantine(number);
         moved.map_err(OpenError::io(generations.path(number)))?;
@@ -76,10 +80,10 @@ pub(super) fn open_state(
 }
 
 /// Creates an empty state and makes it the current one.
-pub(super) fn empty(generations: &Generations) -> Result<Loaded, OpenError> {
+pub(super) fn empty(generations: &Generations) -> Result<OpenGeneration, OpenError> {
     let path = generations.path(0);
-    let made = generations.empty();
-    let loaded = made.and_then(|loaded| generations.switch(&loaded.current()).map(|()| loaded));
+    let made = generations.create_empty();
+    let loaded = made.and_then(|loaded| generations.activate(&loaded.current()).map(|()| loaded));
     loaded.map_err(OpenError::io(path))
 }
 
@@ -88,8 +92,8 @@ fn rebuild(
     snapshots: &SnapshotDirectory,
     log: &wal::Log,
     why: &str,
-    fetch: Fetch<'_>,
-) -> Result<(Loaded, RecoveryPath), OpenError> {
+    fetch: FetchSnapshot<'_>,
+) -> Result<(OpenGeneration, RecoveryPath), OpenError> {
     let purged = log.state().purged.map_or(0, |purged| purged.index);
     if let Some(loaded) = from_snapshots(generations, snapshots, log, purged)? {
         return Ok((loaded, RecoveryPath::FromSnapshot));
@@ -112,15 +116,15 @@ fn from_snapshots(
     snapshots: &SnapshotDirectory,
     log: &wal::Log,
     purged: u64,
-) -> Result<Option<Loaded>, OpenError> {
+) -> Result<Option<OpenGeneration>, OpenError> {
     for snapshot in snapshots.all().into_iter().filter(|snapshot| snapshot.index() >= purged) {
         // Check the snapshot against the local log, because it may have been fetched from a peer,
         // now or during an interrupted startup.
-        check_agreement(&snapshot, log)?;
-        match generations.over(&snapshot) {
+        check_log_matches(&snapshot, log)?;
+        match generations.create_from_snapshot(&snapshot) {
             Ok(loaded) => {
                 let path = generations.path(loaded.number);
-                generations.switch(&loaded.current()).map_err(OpenError::io(path))?;
+                generations.activate(&loaded.current()).map_err(OpenError::io(path))?;
                 return Ok(Some(loaded));
             }
             Err(error) => {
@@ -134,7 +138,7 @@ fn from_snapshots(
 
 /// Fails if the log has a different term at the snapshot's last index. The log then ends in
 /// uncommitted entries that conflict with the snapshot, and openraft cannot start from that.
-fn check_agreement(snapshot: &SnapshotFile, log: &wal::Log) -> Result<(), OpenError> {
+fn check_log_matches(snapshot: &SnapshotFile, log: &wal::Log) -> Result<(), OpenError> {
     let Some(last) = snapshot.meta.last_log_id else { return Ok(()) };
     let found = log.read(last.index()..=last.index());
     let found = found.map_err(|error| OpenError::NoState { why: error.to_string() })?;

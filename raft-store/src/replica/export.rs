@@ -7,11 +7,11 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, timeout_at};
 use transport::BoxFuture;
 
-use crate::backup::Export;
+use crate::backup::SnapshotExport;
 use crate::error::SnapshotError;
 use crate::replica::Replica;
 use crate::snapshots::size_estimate;
-use crate::storage::files::in_background;
+use crate::storage::files::run_blocking;
 use crate::types::index_of;
 
 impl Replica {
@@ -19,7 +19,7 @@ impl Replica {
     pub fn snapshot(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, SnapshotError>> {
         Box::pin(async move {
             const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-            let wanted = self.0.store.note().index();
+            let wanted = self.0.store.meta().index();
             let mut metrics = self.0.raft.metrics();
             loop {
                 let newest = self.0.snapshots.newest().map_or(0, |file| file.index());
@@ -27,7 +27,7 @@ impl Replica {
                 if newest.min(known) >= wanted {
                     return Ok(newest);
                 }
-                if !self.0.budget.fits(size_estimate(&self.0.store.note())) {
+                if !self.0.budget.fits(size_estimate(&self.0.store.meta())) {
                     return Err(SnapshotError::StorageFull);
                 }
                 if Instant::now() >= deadline {
@@ -49,14 +49,17 @@ impl Replica {
     }
 
     /// Opens a snapshot that holds everything applied by now, to be copied into a backup.
-    pub fn export(&self, deadline: Instant) -> BoxFuture<'_, Result<Export, SnapshotError>> {
+    pub fn export(
+        &self,
+        deadline: Instant,
+    ) -> BoxFuture<'_, Result<SnapshotExport, SnapshotError>> {
         Box::pin(async move {
             self.snapshot(deadline).await?;
             let replica = self.clone();
-            let opened = in_background(move || {
+            let opened = run_blocking(move || {
                 let opened = replica.0.snapshots.open_newest()?;
                 let gone = || io::Error::new(io::ErrorKind::NotFound, "the snapshot is gone");
-                opened.map(|(file, source)| Export::new(file, source)).ok_or_else(gone)
+                opened.map(|(file, source)| SnapshotExport::new(file, source)).ok_or_else(gone)
             });
             opened.await.map_err(|error| SnapshotError::Unreadable(error.to_string()))
         })

@@ -15,7 +15,7 @@ use tokio::sync::{RwLock, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use transport::BoxFuture;
 
-use crate::consensus::leader_watch::Leader;
+use crate::consensus::leader_watch::CurrentLeader;
 use crate::consensus::raft::Raft;
 use crate::error::TransferError;
 use crate::replica::Replica;
@@ -30,16 +30,16 @@ impl Replica {
         deadline: Instant,
     ) -> BoxFuture<'_, Result<(), TransferError>> {
         Box::pin(async move {
-            let turn = Arc::clone(&self.0.transferring).lock_owned();
-            let turn = timeout_at(deadline, turn).await.map_err(|_| TransferError::Timeout)?;
-            let term = self.leading().map_err(|leader| TransferError::NotLeader { leader })?;
+            let guard = Arc::clone(&self.0.transfer_lock).lock_owned();
+            let guard = timeout_at(deadline, guard).await.map_err(|_| TransferError::Timeout)?;
+            let term = self.leader_term().map_err(|leader| TransferError::NotLeader { leader })?;
             if !self.status().voters.iter().all(|half| half.contains(&to)) {
                 return Err(TransferError::NotVoter(to));
             }
-            let handover = Handover {
+            let handover = LeadershipTransfer {
                 raft: self.0.raft.clone(),
                 leader: self.watch_leader(),
-                proposing: Arc::clone(&self.0.proposing),
+                proposal_lock: Arc::clone(&self.0.proposal_lock),
                 election_time: self.0.election_time,
                 term,
                 to,
@@ -51,7 +51,7 @@ impl Replica {
             // half-finished transfer leaves no leader.
             let transfer = self.0.runtime.handle().spawn(async move {
                 let outcome = handover.run().await;
-                drop(turn);
+                drop(guard);
                 outcome
             });
             match timeout_at(deadline, transfer).await {
@@ -63,10 +63,10 @@ impl Replica {
     }
 }
 
-struct Handover {
+struct LeadershipTransfer {
     raft: Raft,
-    leader: watch::Receiver<Leader>,
-    proposing: Arc<RwLock<()>>,
+    leader: watch::Receiver<CurrentLeader>,
+    proposal_lock: Arc<RwLock<()>>,
     /// The time needed to detect a leader failure and elect a new leader.
     election_time: Duration,
     /// This node's term as leader when the transfer began.
@@ -74,7 +74,7 @@ struct Handover {
     to: NodeId,
 }
 
-impl Handover {
+impl LeadershipTransfer {
     /// Waits until the transfer target is responsive and has replicated the log as of this call. A
     /// lagging target would decline the transfer.
     async fn wait_for_successor(&self, deadline: Instant) -> bool {
@@ -103,9 +103,9 @@ impl Handover {
     async fn run(mut self) -> Result<(), TransferError> {
         // Let proposals in flight finish. New ones wait on the lock, and are rejected once the
         // transfer starts.
-        let quiet = timeout(self.election_time / 2, self.proposing.write()).await;
+        let proposals_paused = timeout(self.election_time / 2, self.proposal_lock.write()).await;
         let triggered = self.raft.trigger().transfer_leader(self.to.0).await;
-        drop(quiet);
+        drop(proposals_paused);
         triggered.map_err(|_| TransferError::Stopped)?;
         let mut leader = self.next_leader().await?;
         if leader.is_none() {
@@ -113,7 +113,7 @@ impl Handover {
                 to = %self.to,
                 "the leadership was not taken over: this node starts an election to reclaim it"
             );
-            self.take_back().await?;
+            self.reclaim_leadership().await?;
             leader = self.next_leader().await?;
         }
         let me = self.raft.metrics().borrow_watched().id;
@@ -139,7 +139,7 @@ impl Handover {
 
     /// Aborts a stalled transfer. This node steps down by voting for the target in the next term,
     /// then starts an election. The target never learns of that vote, so cannot win with it.
-    async fn take_back(&self) -> Result<(), TransferError> {
+    async fn reclaim_leadership(&self) -> Result<(), TransferError> {
         let last_log_id = self.raft.data_metrics().borrow_watched().last_log;
         let vote = Vote::new(self.term + 1, self.to.0);
         let mut request = VoteRequest::new(vote, last_log_id);

@@ -19,7 +19,7 @@ impl Replica {
         Box::pin(async move {
             let members = BTreeSet::from([self.0.node.0]);
             self.0.raft.initialize(members).await.map_err(|error| match error {
-                RaftError::APIError(error) => MembershipError::Refused(error.to_string()),
+                RaftError::APIError(error) => MembershipError::Rejected(error.to_string()),
                 RaftError::Fatal(_) => MembershipError::Stopped,
             })?;
             let leads = self.0.raft.wait(Some(Duration::from_secs(10)));
@@ -89,17 +89,17 @@ impl Replica {
     ) -> Result<u64, MembershipError> {
         // Membership changes may use the reserved disk space: they are small, and may be needed to
         // free space.
-        if self.leading().is_ok() && !self.0.budget.admit_change(true, 0) {
-            return Err(MembershipError::Refused("the disk is full".into()));
+        if self.leader_term().is_ok() && !self.0.budget.admit_change(true, 0) {
+            return Err(MembershipError::Rejected("the disk is full".into()));
         }
-        let turn = timeout_at(deadline, Arc::clone(&self.0.changing).lock_owned()).await;
-        let turn = turn.map_err(|_| {
-            MembershipError::Refused("another change of membership is in progress".into())
+        let guard = timeout_at(deadline, Arc::clone(&self.0.membership_lock).lock_owned()).await;
+        let guard = guard.map_err(|_| {
+            MembershipError::Rejected("another change of membership is in progress".into())
         })?;
         let raft = self.0.raft.clone();
         let change = self.0.runtime.handle().spawn(async move {
             let changed = raft.change_membership(members, retain).await;
-            drop(turn);
+            drop(guard);
             changed
         });
         let changed = timeout_at(deadline, change).await;
@@ -112,7 +112,7 @@ impl Replica {
             Err(RaftError::APIError(ClientWriteError::LogEntryDiscarded(_))) => {
                 Err(MembershipError::Unknown("the leadership was lost"))
             }
-            Err(RaftError::APIError(error)) => Err(MembershipError::Refused(error.to_string())),
+            Err(RaftError::APIError(error)) => Err(MembershipError::Rejected(error.to_string())),
             Err(RaftError::Fatal(_)) => Err(MembershipError::Stopped),
         }
     }

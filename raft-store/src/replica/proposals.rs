@@ -19,7 +19,7 @@ use crate::types::{CommittedLeader, Proposal};
 
 /// The result of a command that was committed and then applied on this node.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Committed {
+pub struct CommittedCommand {
     pub index: u64,
     pub term: u64,
     pub outcome: Outcome,
@@ -28,14 +28,14 @@ pub struct Committed {
 }
 
 /// Why one attempt to propose a command failed.
-enum Refused {
+enum AttemptError {
     /// This node is the leader but no quorum has confirmed that recently. The command was not
     /// appended.
     NoLease,
     Final(ProposeError),
 }
 
-impl From<ProposeError> for Refused {
+impl From<ProposeError> for AttemptError {
     fn from(error: ProposeError) -> Self {
         Self::Final(error)
     }
@@ -47,8 +47,8 @@ impl Replica {
         &self,
         command: Command,
         deadline: Instant,
-    ) -> Result<Committed, ProposeError> {
-        let term = self.leading().map_err(|leader| ProposeError::NotLeader { leader })?;
+    ) -> Result<CommittedCommand, ProposeError> {
+        let term = self.leader_term().map_err(|leader| ProposeError::NotLeader { leader })?;
         self.propose_in_term(term, command, deadline).await
     }
 
@@ -59,35 +59,37 @@ impl Replica {
         term: u64,
         command: Command,
         deadline: Instant,
-    ) -> BoxFuture<'_, Result<Committed, ProposeError>> {
+    ) -> BoxFuture<'_, Result<CommittedCommand, ProposeError>> {
         Box::pin(async move {
             const RETRY_INTERVAL: Duration = Duration::from_millis(5);
             let proposal = Proposal(command.to_bytes());
             // Only the leader checks disk space. On a follower, the proposal fails with `NotLeader`
             // below.
-            let (budget, is_record) = (&self.0.budget, command.change.is_record());
+            let (budget, is_record) = (&self.0.budget, command.change.is_audit_only());
             let admits = || {
-                (!is_record || budget.has_room_for_uses())
+                (!is_record || budget.has_space_for_operations())
                     && budget.admit_change(
                         is_record || command.change.may_use_reserve(),
                         proposal.0.len() as u64,
                     )
             };
-            if self.leading().is_ok() && !admits() {
+            if self.leader_term().is_ok() && !admits() {
                 return Err(ProposeError::StorageFull);
             }
-            let _proposing = self.0.proposing.read().await;
+            let _proposing = self.0.proposal_lock.read().await;
             loop {
                 // Check for a newly elected leader before proposing, because a quorum may confirm
                 // it just after the proposal is rejected.
-                let new = self.is_new();
+                let new = self.is_unconfirmed_leader();
                 match self.propose_once(term, proposal.clone(), deadline).await {
                     // A newly elected leader accepts nothing until a quorum has answered it.
-                    Err(Refused::NoLease) if new && Instant::now() < deadline => {
+                    Err(AttemptError::NoLease) if new && Instant::now() < deadline => {
                         sleep(RETRY_INTERVAL).await;
                     }
-                    Err(Refused::NoLease) => return Err(ProposeError::NotLeader { leader: None }),
-                    Err(Refused::Final(error)) => return Err(error),
+                    Err(AttemptError::NoLease) => {
+                        return Err(ProposeError::NotLeader { leader: None });
+                    }
+                    Err(AttemptError::Final(error)) => return Err(error),
                     Ok(committed) => return Ok(committed),
                 }
             }
@@ -99,7 +101,7 @@ impl Replica {
         term: u64,
         proposal: Proposal,
         deadline: Instant,
-    ) -> Result<Committed, Refused> {
+    ) -> Result<CommittedCommand, AttemptError> {
         let (responder, answer) = ProgressResponder::complete_only();
         let committed = async {
             let write = self.0.raft.write(proposal).responder(responder);
@@ -111,7 +113,7 @@ impl Replica {
         let answer = timeout_at(deadline, committed).await;
         let answer = answer.map_err(|_| ProposeError::Unknown("the deadline passed"))??;
         match answer {
-            Ok(response) => Ok(Committed {
+            Ok(response) => Ok(CommittedCommand {
                 index: response.log_id.index(),
                 term: **response.log_id.committed_leader_id(),
                 outcome: response.data.0.expect("a command has an outcome"),
@@ -121,7 +123,7 @@ impl Replica {
             // returns `LogEntryDiscarded`.
             Err(ClientWriteError::ForwardToLeader(forward)) => {
                 Err(if matches!(forward.reason, ForwardReason::LeaseExpired) {
-                    Refused::NoLease
+                    AttemptError::NoLease
                 } else {
                     ProposeError::NotLeader { leader: self.other_leader(&forward) }.into()
                 })
@@ -137,7 +139,7 @@ impl Replica {
     }
 
     /// Whether this node is a newly elected leader that no quorum has acknowledged yet.
-    fn is_new(&self) -> bool {
+    fn is_unconfirmed_leader(&self) -> bool {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.state == ServerState::Leader && metrics.last_quorum_acked.is_none()

@@ -32,9 +32,9 @@ impl Replica {
     }
 
     /// Waits until this node has applied the log up to `index`. Works on followers too.
-    pub async fn applied(&self, index: u64, deadline: Instant) -> Result<(), BarrierError> {
+    pub async fn wait_applied(&self, index: u64, deadline: Instant) -> Result<(), BarrierError> {
         let mut metrics = self.0.raft.metrics();
-        while self.0.store.note().index() < index {
+        while self.0.store.meta().index() < index {
             let changed = timeout_at(deadline, metrics.changed()).await;
             changed.map_err(|_| BarrierError::Timeout)?.map_err(|_| BarrierError::Stopped)?;
         }
@@ -43,8 +43,8 @@ impl Replica {
 
     /// Runs the closure on a consistent view of the records. No entries are applied meanwhile.
     /// Nested calls can deadlock.
-    pub fn read<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> T {
-        self.0.store.read(look)
+    pub fn read<T>(&self, read_fn: impl FnOnce(&View<'_>) -> T) -> T {
+        self.0.store.read(read_fn)
     }
 
     /// Reads the records and also returns the term, if this node believes it is the leader and has
@@ -53,8 +53,8 @@ impl Replica {
     /// The read can be stale if another leader has been elected, but then no new proposal can
     /// commit in the returned term. A caller that passes the term to [`Replica::propose_in_term`]
     /// therefore needs no read barrier.
-    pub fn read_leading<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> Option<(u64, T)> {
-        let term = self.leading().ok()?;
-        self.0.store.read_if_applied_in(term, look).map(|result| (term, result))
+    pub fn read_as_leader<T>(&self, read_fn: impl FnOnce(&View<'_>) -> T) -> Option<(u64, T)> {
+        let term = self.leader_term().ok()?;
+        self.0.store.read_if_applied_in(term, read_fn).map(|result| (term, result))
     }
 }

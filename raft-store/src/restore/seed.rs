@@ -6,23 +6,23 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use model::{Broken, Changes, Records};
+use model::{Changes, Records, StateReadError};
 use tokio::sync::oneshot;
 
 use crate::config::Config;
 use crate::error::OpenError;
-use crate::recovery::{Identity, lock_empty_dir, log_options, open_directories};
+use crate::recovery::{ReplicaIdentity, lock_empty_dir, log_options, open_directories};
 use crate::snapshots::{SnapshotDirectory, SnapshotFile, SnapshotWriter};
 use crate::storage::codec::encode;
 use crate::storage::completion::completion;
 use crate::types::{Membership, SnapshotMeta, Vote, log_id};
 
 /// The number of records read per scan.
-const PAGE: usize = 1_024;
+const PAGE_RECORDS: usize = 1_024;
 
 /// The record count, size and digest of a newly seeded replica.
 #[derive(Clone, Debug, Eq, PartialEq)]
-pub struct Seeded {
+pub struct SeedSummary {
     pub records: u64,
     pub bytes: u64,
     /// The digest of all records, as 64 hexadecimal digits.
@@ -36,21 +36,22 @@ pub fn seed_replica(
     (term, index): (u64, u64),
     base: &impl Records,
     changes: &Changes,
-) -> Result<Seeded, OpenError> {
+) -> Result<SeedSummary, OpenError> {
     let _lock = lock_empty_dir(config)?;
     let (generations, snapshots) = open_directories(config)?;
     let seeded = (|| {
         let file = write_snapshot(config, &snapshots, (term, index), base, changes)?;
-        let loaded = generations.over(&file)?;
-        generations.switch(&loaded.current())?;
-        let note = &loaded.note;
-        let (records, bytes, digest) = (note.records, note.bytes, note.digest.to_hex());
-        Ok(Seeded { records, bytes, digest })
+        let loaded = generations.create_from_snapshot(&file)?;
+        generations.activate(&loaded.current())?;
+        let state_meta = &loaded.meta;
+        let (records, bytes, digest) =
+            (state_meta.records, state_meta.bytes, state_meta.digest.to_hex());
+        Ok(SeedSummary { records, bytes, digest })
     })();
     let seeded = seeded.map_err(OpenError::io(&config.dir))?;
     begin_log(config, term, index)?;
     // Write `node.json` last, because its presence marks the replica as fully created.
-    Identity::of(config).write(config)?;
+    ReplicaIdentity::from_config(config).write(config)?;
     Ok(seeded)
 }
 
@@ -68,7 +69,7 @@ fn write_snapshot(
     let temporary = snapshots.temporary_path();
     let mut writer =
         SnapshotWriter::create(snapshots.disk(), &temporary, snapshots.origin(), &meta)?;
-    for page in changed(base, changes) {
+    for page in merged_pages(base, changes) {
         writer.records(&page.map_err(io::Error::other)?)?;
     }
     writer.finish()?;
@@ -78,26 +79,26 @@ fn write_snapshot(
 /// Creates an empty log that starts after `index`, with a vote for this node in `term`.
 fn begin_log(config: &Config, term: u64, index: u64) -> Result<(), OpenError> {
     let log = wal::Log::create(&config.dir.join("log"), log_options(config))?;
-    let purged = wal::Purged { index, term, note: Vec::new() };
+    let purged = wal::PurgePoint { index, term, note: Vec::new() };
     let (done, first) = completion();
     log.save_vote(encode(&Vote::new(term, config.node.0)), done);
     let (done, second) = completion();
     log.purge(purged, done);
-    let written = written(first).and_then(|()| written(second));
+    let written = wait_for_write(first).and_then(|()| wait_for_write(second));
     let written = written.and_then(|()| log.close().map_err(io::Error::other));
     written.map_err(OpenError::io(&config.dir))
 }
 
-fn written(done: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
+fn wait_for_write(done: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
     done.blocking_recv().map_err(io::Error::other)?
 }
 
 /// Yields the records of `base` with `changes` applied, in key order and in pages. A page may be
 /// empty.
-fn changed<'a>(
+fn merged_pages<'a>(
     base: &'a impl Records,
     changes: &'a Changes,
-) -> impl Iterator<Item = Result<Vec<model::Record>, Broken>> + 'a {
+) -> impl Iterator<Item = Result<Vec<model::Record>, StateReadError>> + 'a {
     use std::ops::Bound::{Excluded, Included, Unbounded};
     let mut after: Option<Vec<u8>> = None;
     let mut finished = false;
@@ -105,14 +106,14 @@ fn changed<'a>(
         if finished {
             return None;
         }
-        let page = match base.scan(&[], after.as_deref(), PAGE) {
+        let page = match base.scan(&[], after.as_deref(), PAGE_RECORDS) {
             Ok(page) => page,
             Err(broken) => {
                 finished = true;
                 return Some(Err(broken));
             }
         };
-        let upto = page.last().filter(|_| page.len() == PAGE).map(|(name, _)| name.clone());
+        let upto = page.last().filter(|_| page.len() == PAGE_RECORDS).map(|(name, _)| name.clone());
         finished = upto.is_none();
         let from = after.as_ref().map_or(Unbounded, Excluded);
         let to = upto.as_ref().map_or(Unbounded, Included);
@@ -139,7 +140,7 @@ mod tests {
             let changes: Changes = (0..count + 2)
                 .map(|number| (number.to_be_bytes().to_vec(), (number % 3 > 0).then(|| vec![2])))
                 .collect();
-            let found: Vec<_> = changed(&base, &changes).flat_map(Result::unwrap).collect();
+            let found: Vec<_> = merged_pages(&base, &changes).flat_map(Result::unwrap).collect();
             let mut expected = base.clone();
             for (name, change) in &changes {
                 match change {

@@ -10,42 +10,42 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use model::{Broken, Changes, Records};
+use model::{Changes, Records, StateReadError};
 use model_types::NodeId;
 
 use crate::audit_files::AuditFiles;
 use crate::config::Config;
 use crate::consensus::log_store::parse;
 use crate::error::OpenError;
-use crate::fatal::Fatal;
-use crate::recovery::{self, Opened};
-use crate::state::{Overlay, Store, decide};
+use crate::fatal::FatalSignal;
+use crate::recovery::{self, OpenStorage};
+use crate::state::{Overlay, StateStore, evaluate_batch};
 use crate::storage::codec::decode;
-use crate::storage::state_meta::Note;
+use crate::storage::state_meta::StateMeta;
 use crate::types::{LogId, index_of, term_of};
 
 /// A stopped replica opened for disaster recovery, without running Raft. Its directory stays locked
 /// until this is dropped.
 #[derive(Debug)]
-pub struct Survivor {
-    store: Arc<Store>,
+pub struct SurvivingReplica {
+    store: Arc<StateStore>,
     log: wal::Log,
     tail: Changes,
-    note: Note,
+    meta: StateMeta,
     committed: u64,
     _lock: File,
 }
 
-impl Survivor {
+impl SurvivingReplica {
     /// Runs normal startup recovery, then evaluates all unapplied log entries in memory.
     pub fn open(config: &Config) -> Result<Self, OpenError> {
-        let Opened { lock, log, store, .. } =
-            recovery::open(config, &Fatal::new(), &recovery::no_peers)?;
+        let OpenStorage { lock, log, store, .. } =
+            recovery::open(config, &FatalSignal::new(), &recovery::no_peers)?;
         let read = || {
-            let applied = store.note().index();
+            let applied = store.meta().index();
             let entries = log.read(applied + 1..).map_err(io::Error::other)?;
             let entries = entries.iter().map(parse).collect::<io::Result<Vec<_>>>()?;
-            decide(&store, entries, config.format_max).map_err(io::Error::other)
+            evaluate_batch(&store, entries, config.format_max).map_err(io::Error::other)
         };
         let decided = read().map_err(OpenError::io(&config.dir))?;
         if let Some((head, leaves)) = &decided.leaves {
@@ -54,17 +54,17 @@ impl Survivor {
         }
         let known: Option<LogId> =
             log.state().committed.and_then(|committed| decode(&committed).ok());
-        let committed = index_of(known.as_ref()).max(store.note().index());
-        Ok(Self { store, log, tail: decided.changes, note: decided.note, committed, _lock: lock })
+        let committed = index_of(known.as_ref()).max(store.meta().index());
+        Ok(Self { store, log, tail: decided.changes, meta: decided.meta, committed, _lock: lock })
     }
 
     /// The index of the last entry in the log.
     pub fn last_index(&self) -> u64 {
-        self.note.index()
+        self.meta.index()
     }
 
     pub fn last_term(&self) -> u64 {
-        term_of(self.note.applied.as_ref())
+        term_of(self.meta.applied.as_ref())
     }
 
     /// Returns the highest term in this replica's vote or log.
@@ -80,16 +80,16 @@ impl Survivor {
 
     /// Returns the voters as of the last log entry: one set, or two during joint consensus.
     pub fn voters(&self) -> Vec<Vec<NodeId>> {
-        let halves = self.note.membership.membership().get_joint_config();
+        let halves = self.meta.membership.membership().get_joint_config();
         halves.iter().map(|half| half.iter().copied().map(NodeId).collect()).collect()
     }
 
     /// Returns the audit files and the range of their leaves, including the leaves of unapplied log
     /// entries.
-    pub fn audit(&self) -> Result<(AuditFiles, Range<u64>), Broken> {
+    pub fn audit(&self) -> Result<(AuditFiles, Range<u64>), StateReadError> {
         let files = AuditFiles(Arc::clone(&self.store));
-        let all =
-            files.kept().start..model::view::audit_head(self)?.map_or(0, |head| head.tree.size());
+        let all = files.retained_range().start
+            ..model::view::audit_head(self)?.map_or(0, |head| head.tree.size());
         Ok((files, all))
     }
 
@@ -102,9 +102,9 @@ impl Survivor {
     }
 }
 
-impl Records for Survivor {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken> {
-        self.store.read(|view| Overlay::over(view, &self.tail).get(key))
+impl Records for SurvivingReplica {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
+        self.store.read(|view| Overlay::with_changes(view, &self.tail).get(key))
     }
 
     fn scan(
@@ -112,7 +112,7 @@ impl Records for Survivor {
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<model::Record>, Broken> {
-        self.store.read(|view| Overlay::over(view, &self.tail).scan(prefix, after, limit))
+    ) -> Result<Vec<model::Record>, StateReadError> {
+        self.store.read(|view| Overlay::with_changes(view, &self.tail).scan(prefix, after, limit))
     }
 }

@@ -10,14 +10,16 @@ use openraft::type_config::alias::SnapshotOf;
 use wal::Files;
 
 use crate::metrics::SNAPSHOT_DAMAGED;
-use crate::snapshots::format::{self, Contents, Origin, read_chunk, read_ends};
-use crate::storage::digest::SetKey;
-use crate::storage::files::{Stream, Writer, make_dir, publish, remove_in_pieces};
+use crate::snapshots::format::{
+    self, SnapshotIndex, SnapshotOrigin, read_chunk, verify_header_and_footer,
+};
+use crate::storage::digest::DigestKey;
+use crate::storage::files::{FileReader, FileWriter, make_dir, publish, remove_gradually};
 use crate::types::{SnapshotMeta, TypeConfig, index_of};
 
 /// The number of snapshots to retain. The log is purged only up to the older one, so that losing
 /// either is recoverable.
-const KEPT: usize = 2;
+const RETAINED_SNAPSHOTS: usize = 2;
 
 /// A snapshot that was verified. Hold a clone of this while reading from its file.
 #[derive(Clone, Debug)]
@@ -25,30 +27,30 @@ pub(crate) struct SnapshotFile {
     pub(crate) path: PathBuf,
     pub(crate) meta: SnapshotMeta,
     pub(crate) bytes: u64,
-    pub(crate) contents: Arc<Contents>,
+    pub(crate) contents: Arc<SnapshotIndex>,
 }
 
 /// openraft's snapshot type: metadata plus the snapshot file.
-pub(crate) type Built = SnapshotOf<TypeConfig, SnapshotFile>;
+pub(crate) type RaftSnapshot = SnapshotOf<TypeConfig, SnapshotFile>;
 
 #[derive(Debug)]
 pub(crate) struct SnapshotDirectory {
     disk: Arc<dyn Files>,
     dir: PathBuf,
     quarantine: PathBuf,
-    origin: Origin,
-    key: SetKey,
+    origin: SnapshotOrigin,
+    key: DigestKey,
     /// The retained snapshots, in ascending order of log index.
     files: Mutex<Vec<SnapshotFile>>,
     /// The snapshot that the live state reads from. It is retained even when newer ones exist.
     base: Mutex<Option<PathBuf>>,
     temporaries: AtomicU64,
-    kept: AtomicUsize,
+    retained_count: AtomicUsize,
 }
 
 /// The result of trying to quarantine a corrupt snapshot.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Quarantined {
+pub(crate) enum QuarantineOutcome {
     /// The snapshot had already been deleted in favour of a newer one.
     AlreadyRemoved,
     Moved,
@@ -57,7 +59,12 @@ pub(crate) enum Quarantined {
 }
 
 impl SnapshotFile {
-    fn verify(disk: &dyn Files, path: &Path, origin: Origin, key: &SetKey) -> io::Result<Self> {
+    fn verify(
+        disk: &dyn Files,
+        path: &Path,
+        origin: SnapshotOrigin,
+        key: &DigestKey,
+    ) -> io::Result<Self> {
         let (meta, contents) = format::verify(disk, path, origin, key)?;
         let bytes = disk.open(path)?.size()?;
         Ok(Self { path: path.to_path_buf(), meta, bytes, contents: Arc::new(contents) })
@@ -78,8 +85,8 @@ impl SnapshotDirectory {
         disk: Arc<dyn Files>,
         dir: PathBuf,
         quarantine: &Path,
-        origin: Origin,
-        key: SetKey,
+        origin: SnapshotOrigin,
+        key: DigestKey,
     ) -> io::Result<Self> {
         make_dir(&*disk, &dir)?;
         let mut files = Vec::new();
@@ -106,14 +113,24 @@ impl SnapshotDirectory {
         files.sort_by_key(SnapshotFile::index);
         let (files, base, temporaries) = (Mutex::new(files), Mutex::default(), AtomicU64::new(0));
         let quarantine = quarantine.to_path_buf();
-        Ok(Self { disk, dir, quarantine, origin, key, files, base, temporaries, kept: KEPT.into() })
+        Ok(Self {
+            disk,
+            dir,
+            quarantine,
+            origin,
+            key,
+            files,
+            base,
+            temporaries,
+            retained_count: RETAINED_SNAPSHOTS.into(),
+        })
     }
 
     pub(crate) fn disk(&self) -> &dyn Files {
         &*self.disk
     }
 
-    pub(crate) fn origin(&self) -> Origin {
+    pub(crate) fn origin(&self) -> SnapshotOrigin {
         self.origin
     }
 
@@ -130,12 +147,12 @@ impl SnapshotDirectory {
 
     /// Opens the newest snapshot. As long as the [`SnapshotFile`] is held, the stream can be read
     /// to its end, even if the snapshot is removed meanwhile.
-    pub(crate) fn open_newest(&self) -> io::Result<Option<(SnapshotFile, Stream)>> {
+    pub(crate) fn open_newest(&self) -> io::Result<Option<(SnapshotFile, FileReader)>> {
         // Holding the lock keeps the file from being deleted before it is opened: `remove_outdated`
         // must first take it off this list.
         let files = self.files();
         let open =
-            |file: &SnapshotFile| Ok((file.clone(), Stream::over(self.disk.open(&file.path)?)?));
+            |file: &SnapshotFile| Ok((file.clone(), FileReader::new(self.disk.open(&file.path)?)?));
         files.last().map(open).transpose()
     }
 
@@ -148,13 +165,18 @@ impl SnapshotDirectory {
     /// oldest retained snapshot.
     pub(crate) fn purgeable_index(&self) -> u64 {
         let files = self.files();
-        files.iter().rev().nth(self.kept.load(Ordering::Relaxed) - 1).map_or(0, SnapshotFile::index)
+        files
+            .iter()
+            .rev()
+            .nth(self.retained_count.load(Ordering::Relaxed) - 1)
+            .map_or(0, SnapshotFile::index)
     }
 
     /// Retains one snapshot instead of two while disk space is low, which also lets more of the log
     /// be purged. If that snapshot is then corrupted, the state must be fetched from a peer.
-    pub(crate) fn keep_one(&self, is_short: bool) {
-        self.kept.store(if is_short { 1 } else { KEPT }, Ordering::Relaxed);
+    pub(crate) fn set_disk_low(&self, is_disk_low: bool) {
+        self.retained_count
+            .store(if is_disk_low { 1 } else { RETAINED_SNAPSHOTS }, Ordering::Relaxed);
         self.remove_outdated();
     }
 
@@ -177,28 +199,29 @@ impl SnapshotDirectory {
     /// Rereads one chunk of a snapshot, or after the last chunk its header and footer. An error
     /// means damage. Returns whether there is more to read.
     pub(crate) fn recheck(&self, file: &SnapshotFile, chunk: usize) -> io::Result<bool> {
-        match file.contents.places.get(chunk) {
+        match file.contents.chunks.get(chunk) {
             Some(place) => read_chunk(&*self.disk.open(&file.path)?, place).map(|_| true),
-            None => read_ends(self.disk(), &file.path, self.origin, &file.contents).map(|()| false),
+            None => verify_header_and_footer(self.disk(), &file.path, self.origin, &file.contents)
+                .map(|()| false),
         }
     }
 
     /// Moves a corrupt snapshot to the quarantine directory, unless the live state reads from it.
     /// In that case the state itself is corrupt.
-    pub(crate) fn quarantine(&self, damaged: &SnapshotFile) -> Quarantined {
+    pub(crate) fn quarantine(&self, damaged: &SnapshotFile) -> QuarantineOutcome {
         let base = self.base.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut files = self.files();
         if !files.iter().any(|file| file.path == damaged.path) {
-            return Quarantined::AlreadyRemoved;
+            return QuarantineOutcome::AlreadyRemoved;
         }
         if base.as_ref() == Some(&damaged.path) {
-            return Quarantined::InUse;
+            return QuarantineOutcome::InUse;
         }
         files.retain(|file| file.path != damaged.path);
         if let Err(error) = move_to_quarantine(self.disk(), &damaged.path, &self.quarantine) {
             tracing::warn!(path = %damaged.path.display(), %error, "cannot quarantine a damaged snapshot");
         }
-        Quarantined::Moved
+        QuarantineOutcome::Moved
     }
 
     /// Adds a verified snapshot: moves the file if it is in this directory already, otherwise
@@ -207,8 +230,8 @@ impl SnapshotDirectory {
         let mut file = file.clone();
         if file.path.parent() != Some(&self.dir) {
             let temporary = self.temporary_path();
-            let mut copy = Writer::create(self.disk(), &temporary)?;
-            io::copy(&mut Stream::buffered(self.disk(), &file.path)?, &mut copy)?;
+            let mut copy = FileWriter::create(self.disk(), &temporary)?;
+            io::copy(&mut FileReader::buffered(self.disk(), &file.path)?, &mut copy)?;
             copy.finish()?;
             file = self.verify(&temporary)?;
         }
@@ -238,7 +261,7 @@ impl SnapshotDirectory {
         let base = self.base.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let gone = {
             let mut files = self.files();
-            let mut older = files.len().saturating_sub(self.kept.load(Ordering::Relaxed));
+            let mut older = files.len().saturating_sub(self.retained_count.load(Ordering::Relaxed));
             let is_over = |file: &mut SnapshotFile| {
                 let is_older = older > 0;
                 older = older.saturating_sub(1);
@@ -265,7 +288,7 @@ impl SnapshotDirectory {
         let temporary = self.temporary_path();
         self.disk.rename(&file.path, &temporary)?;
         self.disk.sync_dir(&self.dir)?;
-        remove_in_pieces(self.disk(), &temporary)
+        remove_gradually(self.disk(), &temporary)
     }
 
     fn files(&self) -> MutexGuard<'_, Vec<SnapshotFile>> {

@@ -21,9 +21,9 @@ use sha2::{Digest, Sha256};
 use wal::{DataFile, Files};
 
 use crate::storage::codec::{decode, encode};
-use crate::storage::digest::SetKey;
-use crate::storage::files::{Stream, Writer, damaged};
-use crate::storage::state_meta::Note;
+use crate::storage::digest::DigestKey;
+use crate::storage::files::{FileReader, FileWriter, corruption_error};
+use crate::storage::state_meta::StateMeta;
 use crate::types::{SnapshotMeta, index_of, term_of};
 
 const MAGIC: &[u8; 8] = b"SRSNAP01";
@@ -48,7 +48,7 @@ const BLOCK_BYTES_MAX: u32 = 64 << 20;
 /// An index entry with a chunk's first key and file position, so that a lookup reads only that
 /// chunk.
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct ChunkLocation {
     pub(crate) first: Box<[u8]>,
     pub(crate) offset: u64,
     pub(crate) length: u32,
@@ -58,24 +58,24 @@ pub(crate) struct Place {
 
 /// The chunk index and record totals, collected while verifying a snapshot.
 #[derive(Debug, Default)]
-pub(crate) struct Contents {
+pub(crate) struct SnapshotIndex {
     /// One index entry per chunk, in key order.
-    pub(crate) places: Vec<Place>,
+    pub(crate) chunks: Vec<ChunkLocation>,
     /// The digest, count and size of the snapshot's records. The other fields are unset.
-    pub(crate) sums: Note,
+    pub(crate) totals: StateMeta,
     last: Vec<u8>,
 }
 
 /// The cluster that a snapshot belongs to.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Serialize)]
-pub(crate) struct Origin {
+pub(crate) struct SnapshotOrigin {
     pub(crate) cluster: ClusterId,
     pub(crate) lineage: Lineage,
 }
 
 #[derive(Deserialize, Serialize)]
 struct Header {
-    origin: Origin,
+    origin: SnapshotOrigin,
     meta: SnapshotMeta,
 }
 
@@ -88,30 +88,30 @@ pub(crate) struct Footer {
 }
 
 impl Footer {
-    pub(crate) fn sums(&self, note: &Note) -> bool {
-        (self.records, self.bytes) == (note.records, note.bytes)
-            && self.digest == note.digest.to_bytes()
+    pub(crate) fn matches(&self, state_meta: &StateMeta) -> bool {
+        (self.records, self.bytes) == (state_meta.records, state_meta.bytes)
+            && self.digest == state_meta.digest.to_bytes()
     }
 }
 
 pub(crate) struct SnapshotWriter {
-    file: Writer,
+    file: FileWriter,
     hash: Sha256,
-    key: SetKey,
-    sums: Note,
+    key: DigestKey,
+    totals: StateMeta,
 }
 
 impl SnapshotWriter {
     pub(crate) fn create(
         files: &dyn Files,
         path: &Path,
-        origin: Origin,
+        origin: SnapshotOrigin,
         meta: &SnapshotMeta,
     ) -> io::Result<Self> {
-        let mut file = Writer::create(files, path)?;
+        let mut file = FileWriter::create(files, path)?;
         file.write_all(MAGIC)?;
-        let (hash, key) = (Sha256::new_with_prefix(MAGIC), SetKey::new(&origin.lineage.0));
-        let mut writer = Self { file, hash, key, sums: Note::default() };
+        let (hash, key) = (Sha256::new_with_prefix(MAGIC), DigestKey::new(&origin.lineage.0));
+        let mut writer = Self { file, hash, key, totals: StateMeta::default() };
         writer.block(HEADER, &encode(&Header { origin, meta: meta.clone() }))?;
         Ok(writer)
     }
@@ -120,7 +120,7 @@ impl SnapshotWriter {
     pub(crate) fn records(&mut self, records: &[Record]) -> io::Result<()> {
         for chunk in records.chunks(CHUNK_RECORDS) {
             for (name, value) in chunk {
-                self.sums.count(&self.key, name, None, Some(value));
+                self.totals.update_totals(&self.key, name, None, Some(value));
             }
             self.block(CHUNK, &encode(&chunk))?;
         }
@@ -129,16 +129,16 @@ impl SnapshotWriter {
 
     /// Returns the digest, count and size of the records written so far. The other fields are
     /// unset.
-    pub(crate) fn sums(&self) -> &Note {
-        &self.sums
+    pub(crate) fn totals(&self) -> &StateMeta {
+        &self.totals
     }
 
     /// Writes the footer and syncs the file's contents, but not its directory entry.
     pub(crate) fn finish(mut self) -> io::Result<()> {
         let footer = Footer {
-            records: self.sums.records,
-            bytes: self.sums.bytes,
-            digest: self.sums.digest.to_bytes(),
+            records: self.totals.records,
+            bytes: self.totals.bytes,
+            digest: self.totals.digest.to_bytes(),
             sha256: self.hash.clone().finalize().into(),
         };
         self.block(FOOTER, &encode(&footer))?;
@@ -158,10 +158,10 @@ impl SnapshotWriter {
 /// Reads and verifies a snapshot sequentially. The snapshot is known to be intact only after the
 /// footer has been read.
 #[derive(Debug)]
-pub(crate) struct SnapshotReader<R = BufReader<Stream>> {
+pub(crate) struct SnapshotReader<R = BufReader<FileReader>> {
     source: R,
     hash: Sha256,
-    origin: Origin,
+    origin: SnapshotOrigin,
     meta: SnapshotMeta,
     /// The last key read, used to check that keys ascend.
     last: Vec<u8>,
@@ -171,10 +171,10 @@ pub(crate) struct SnapshotReader<R = BufReader<Stream>> {
 }
 
 impl SnapshotReader {
-    pub(crate) fn open(files: &dyn Files, path: &Path, origin: Origin) -> io::Result<Self> {
-        let reader = Self::new(Stream::buffered(files, path)?)?;
+    pub(crate) fn open(files: &dyn Files, path: &Path, origin: SnapshotOrigin) -> io::Result<Self> {
+        let reader = Self::new(FileReader::buffered(files, path)?)?;
         if reader.origin != origin {
-            return Err(damaged("the snapshot belongs to another cluster"));
+            return Err(corruption_error("the snapshot belongs to another cluster"));
         }
         Ok(reader)
     }
@@ -195,18 +195,18 @@ impl<R: Read> SnapshotReader<R> {
             return Err(io::Error::new(io::ErrorKind::Unsupported, what));
         }
         if magic != *MAGIC {
-            return Err(damaged("the file is not a snapshot in a supported format"));
+            return Err(corruption_error("the file is not a snapshot in a supported format"));
         }
         let mut hash = Sha256::new_with_prefix(MAGIC);
         let (HEADER, body) = block(&mut source, &mut hash)? else {
-            return Err(damaged("the snapshot header is missing"));
+            return Err(corruption_error("the snapshot header is missing"));
         };
         let Header { origin, meta } = decode(&body)?;
         let at = (MAGIC.len() + HEAD_BYTES + body.len()) as u64;
         Ok(Self { source, hash, origin, meta, last: Vec::new(), footer: None, at })
     }
 
-    pub(crate) fn origin(&self) -> Origin {
+    pub(crate) fn origin(&self) -> SnapshotOrigin {
         self.origin
     }
 
@@ -233,15 +233,15 @@ impl<R: Read> SnapshotReader<R> {
             (FOOTER, body) => {
                 let footer: Footer = decode(&body)?;
                 if footer.sha256 != sha256 {
-                    return Err(damaged("the snapshot's hash does not match"));
+                    return Err(corruption_error("the snapshot's hash does not match"));
                 }
                 if self.source.read(&mut [0])? != 0 {
-                    return Err(damaged("the snapshot has trailing bytes"));
+                    return Err(corruption_error("the snapshot has trailing bytes"));
                 }
                 self.footer = Some(footer);
                 Ok(None)
             }
-            _ => Err(damaged("the snapshot has a block of an unknown kind")),
+            _ => Err(corruption_error("the snapshot has a block of an unknown kind")),
         }
     }
 
@@ -249,16 +249,16 @@ impl<R: Read> SnapshotReader<R> {
     pub(crate) fn next_chunk(&mut self) -> io::Result<Option<Chunk>> {
         let Some((_, body)) = self.next_body()? else { return Ok(None) };
         let chunk: Chunk = decode(&body)?;
-        chunk.iter().try_for_each(|(name, _)| follow(&mut self.last, name))?;
+        chunk.iter().try_for_each(|(name, _)| check_key_order(&mut self.last, name))?;
         Ok(Some(chunk))
     }
 }
 
 /// Checks that keys strictly ascend, since a duplicate would be counted twice but stored once. Also
 /// rejects keys that start with a zero byte, which are reserved for metadata.
-fn follow(last: &mut Vec<u8>, name: &[u8]) -> io::Result<()> {
+fn check_key_order(last: &mut Vec<u8>, name: &[u8]) -> io::Result<()> {
     if *name <= **last || name[0] == 0 {
-        return Err(damaged("the snapshot's records are out of order"));
+        return Err(corruption_error("the snapshot's records are out of order"));
     }
     last.clear();
     last.extend_from_slice(name);
@@ -270,12 +270,12 @@ fn block(source: &mut impl Read, hash: &mut Sha256) -> io::Result<(u8, Vec<u8>)>
     source.read_exact(&mut head_read)?;
     let length = u32::from_le_bytes(head_read[1..5].try_into().expect("four of nine"));
     if length > BLOCK_BYTES_MAX {
-        return Err(damaged("a block is too long"));
+        return Err(corruption_error("a block is too long"));
     }
     let mut body = vec![0; length as usize];
     source.read_exact(&mut body)?;
     if head(head_read[0], length, &body) != head_read {
-        return Err(damaged("a checksum does not match"));
+        return Err(corruption_error("a checksum does not match"));
     }
     hash.update(head_read);
     hash.update(&body);
@@ -286,16 +286,16 @@ fn block(source: &mut impl Read, hash: &mut Sha256) -> io::Result<(u8, Vec<u8>)>
 pub(crate) fn verify(
     files: &dyn Files,
     path: &Path,
-    origin: Origin,
-    key: &SetKey,
-) -> io::Result<(SnapshotMeta, Contents)> {
+    origin: SnapshotOrigin,
+    key: &DigestKey,
+) -> io::Result<(SnapshotMeta, SnapshotIndex)> {
     let mut reader = SnapshotReader::open(files, path, origin)?;
     // Use two threads, because hashing the file and computing the record digest take about equally
     // long.
     let contents = std::thread::scope(|scope| {
-        let (give, take) = sync_channel::<(u64, Vec<u8>)>(CHUNKS_AHEAD);
+        let (sender, take) = sync_channel::<(u64, Vec<u8>)>(CHUNKS_AHEAD);
         let summing = std::thread::Builder::new().spawn_scoped(scope, move || {
-            let mut contents = Contents::default();
+            let mut contents = SnapshotIndex::default();
             take.iter().try_for_each(|(offset, body)| contents.add(key, offset, &body))?;
             Ok::<_, io::Error>(contents)
         })?;
@@ -304,7 +304,7 @@ pub(crate) fn verify(
                 Ok(Some(body)) => {
                     // Sending fails if the digest thread has found corruption. Its error is
                     // returned below.
-                    if give.send(body).is_err() {
+                    if sender.send(body).is_err() {
                         break Ok(());
                     }
                 }
@@ -312,84 +312,85 @@ pub(crate) fn verify(
                 Err(error) => break Err(error),
             }
         };
-        drop(give);
+        drop(sender);
         let summed = summing.join().map_err(|_| io::Error::other("the digest thread panicked"))?;
         read.and(summed)
     })?;
-    if !reader.footer().is_some_and(|footer| footer.sums(&contents.sums)) {
-        return Err(damaged("its records do not match its digest"));
+    if !reader.footer().is_some_and(|footer| footer.matches(&contents.totals)) {
+        return Err(corruption_error("its records do not match its digest"));
     }
     Ok((reader.meta, contents))
 }
 
-impl Contents {
-    fn add(&mut self, key: &SetKey, offset: u64, body: &[u8]) -> io::Result<()> {
-        let ordinal = self.sums.records;
+impl SnapshotIndex {
+    fn add(&mut self, key: &DigestKey, offset: u64, body: &[u8]) -> io::Result<()> {
+        let ordinal = self.totals.records;
         let mut first = None;
         for record in records(body) {
             let (name, value) = record?;
-            follow(&mut self.last, name)?;
+            check_key_order(&mut self.last, name)?;
             first.get_or_insert(name);
-            self.sums.count(key, name, None, Some(value));
+            self.totals.update_totals(key, name, None, Some(value));
         }
         // Empty chunks are skipped.
         if let Some(first) = first {
             let length = u32::try_from(body.len()).map_err(io::Error::other)?;
-            self.places.push(Place { first: first.into(), offset, length, ordinal });
+            self.chunks.push(ChunkLocation { first: first.into(), offset, length, ordinal });
         }
         Ok(())
     }
 }
 
 /// Rereads and checks one chunk.
-pub(crate) fn read_chunk(file: &dyn DataFile, place: &Place) -> io::Result<Vec<u8>> {
-    let mut block = vec![0; HEAD_BYTES + place.length as usize];
-    file.read_exact_at(&mut block, place.offset)?;
+pub(crate) fn read_chunk(file: &dyn DataFile, location: &ChunkLocation) -> io::Result<Vec<u8>> {
+    let mut block = vec![0; HEAD_BYTES + location.length as usize];
+    file.read_exact_at(&mut block, location.offset)?;
     let body = block.split_off(HEAD_BYTES);
-    if block != head(CHUNK, place.length, &body) {
-        return Err(damaged("a checksum does not match"));
+    if block != head(CHUNK, location.length, &body) {
+        return Err(corruption_error("a checksum does not match"));
     }
     Ok(body)
 }
 
 /// Rereads and verifies a snapshot's header and footer.
-pub(crate) fn read_ends(
+pub(crate) fn verify_header_and_footer(
     files: &dyn Files,
     path: &Path,
-    origin: Origin,
-    contents: &Contents,
+    origin: SnapshotOrigin,
+    contents: &SnapshotIndex,
 ) -> io::Result<()> {
     let reader = SnapshotReader::open(files, path, origin)?;
-    let after = |place: &Place| place.offset + HEAD_BYTES as u64 + u64::from(place.length);
+    let after =
+        |location: &ChunkLocation| location.offset + HEAD_BYTES as u64 + u64::from(location.length);
     let mut end = reader.source.into_inner();
-    end.skip_to(contents.places.last().map_or(reader.at, after));
+    end.skip_to(contents.chunks.last().map_or(reader.at, after));
     let (FOOTER, body) = block(&mut end, &mut Sha256::new())? else {
-        return Err(damaged("the snapshot footer is missing"));
+        return Err(corruption_error("the snapshot footer is missing"));
     };
     let footer: Footer = decode(&body)?;
-    if !footer.sums(&contents.sums) || end.read(&mut [0])? != 0 {
-        return Err(damaged("the snapshot footer does not match the records"));
+    if !footer.matches(&contents.totals) || end.read(&mut [0])? != 0 {
+        return Err(corruption_error("the snapshot footer does not match the records"));
     }
     Ok(())
 }
 
 /// Decodes the records of a chunk in place, without copying them. Same format as `codec`.
-pub(crate) fn records(body: &[u8]) -> Records<'_> {
+pub(crate) fn records(body: &[u8]) -> RecordIter<'_> {
     let mut rest = body;
     let left = match take(&mut rest, 1) {
         Some([crate::storage::codec::FORMAT]) => take_length(&mut rest),
         _ => None,
     };
-    Records { rest, left }
+    RecordIter { rest, left }
 }
 
-pub(crate) struct Records<'a> {
+pub(crate) struct RecordIter<'a> {
     rest: &'a [u8],
     /// The number of records left in the chunk, or `None` if the chunk is corrupt.
     left: Option<usize>,
 }
 
-impl<'a> Iterator for Records<'a> {
+impl<'a> Iterator for RecordIter<'a> {
     type Item = io::Result<(&'a [u8], &'a [u8])>;
 
     fn next(&mut self) -> Option<Self::Item> {
@@ -405,7 +406,7 @@ impl<'a> Iterator for Records<'a> {
         if record.is_none() {
             self.rest = &[];
         }
-        Some(record.ok_or_else(|| damaged("a chunk is malformed")))
+        Some(record.ok_or_else(|| corruption_error("a chunk is malformed")))
     }
 }
 
@@ -429,10 +430,10 @@ fn take_length(bytes: &mut &[u8]) -> Option<usize> {
 }
 
 /// The largest size that a snapshot of this state can have.
-pub(crate) fn size_estimate(note: &Note) -> u64 {
+pub(crate) fn size_estimate(state_meta: &StateMeta) -> u64 {
     const PER_RECORD: u64 = 16;
     const HEAD: u64 = 64 << 10;
-    HEAD + note.bytes + PER_RECORD * note.records
+    HEAD + state_meta.bytes + PER_RECORD * state_meta.records
 }
 
 /// `<index>-<term>.snapshot`. Sorting by name sorts by index.

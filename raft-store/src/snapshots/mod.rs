@@ -3,8 +3,8 @@
 mod directory;
 mod format;
 
-pub(crate) use directory::{Built, Quarantined, SnapshotDirectory, SnapshotFile};
+pub(crate) use directory::{QuarantineOutcome, RaftSnapshot, SnapshotDirectory, SnapshotFile};
 pub(crate) use format::{
-    CHUNK_RECORDS, Chunk, Origin, Place, SnapshotReader, SnapshotWriter, read_chunk, records,
-    size_estimate,
+    CHUNK_RECORDS, Chunk, ChunkLocation, SnapshotOrigin, SnapshotReader, SnapshotWriter,
+    read_chunk, records, size_estimate,
 };

@@ -7,13 +7,13 @@ use std::ops::Range;
 use crate::snapshots::{CHUNK_RECORDS, records};
 
 #[derive(Debug)]
-pub(super) struct Chunk {
+pub(super) struct ParsedChunk {
     body: Vec<u8>,
     /// The byte ranges of each record's key and value within `body`.
     spans: Vec<[Range<usize>; 2]>,
 }
 
-impl Chunk {
+impl ParsedChunk {
     pub(super) fn parse(body: Vec<u8>) -> io::Result<Self> {
         let span = |part: &[u8]| {
             let start = part.as_ptr().addr() - body.as_ptr().addr();
@@ -45,7 +45,7 @@ impl Chunk {
 
 #[cfg(test)]
 mod tests {
-    use super::Chunk;
+    use super::ParsedChunk;
     use crate::storage::codec::encode;
 
     #[test]
@@ -53,13 +53,13 @@ mod tests {
         let stored: Vec<_> =
             (0..64_u8).map(|n| (vec![1, 2 * n], vec![n; 3 * usize::from(n)])).collect();
         let body = encode(&stored);
-        let chunk = Chunk::parse(body.clone()).unwrap();
+        let chunk = ParsedChunk::parse(body.clone()).unwrap();
         for (number, (name, value)) in (0..).zip(&stored) {
             assert_eq!(chunk.find(name), Some((number, &value[..])));
             assert_eq!(chunk.find(&[1, name[1] + 1]), None);
         }
         assert_eq!(chunk.find(&[1]), None);
         assert!(chunk.records().eq(stored.iter().map(|(name, value)| (&name[..], &value[..]))));
-        assert!(Chunk::parse(body[..body.len() - 1].to_vec()).is_err());
+        assert!(ParsedChunk::parse(body[..body.len() - 1].to_vec()).is_err());
     }
 }

@@ -4,13 +4,13 @@
 use std::fmt;
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Current {
+pub(crate) struct CurrentPointer {
     pub(crate) number: u64,
     /// The file name of the base snapshot. sled stores only the changes made since that snapshot.
     pub(crate) base: Option<String>,
 }
 
-impl Current {
+impl CurrentPointer {
     pub(super) fn parse(text: &[u8]) -> Option<Self> {
         let mut words = std::str::from_utf8(text).ok()?.split_whitespace();
         let number = words.next()?.parse().ok()?;
@@ -19,7 +19,7 @@ impl Current {
     }
 }
 
-impl fmt::Display for Current {
+impl fmt::Display for CurrentPointer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.base {
             None => writeln!(f, "{}", self.number),

@@ -7,16 +7,16 @@ use std::hash::BuildHasher;
 use foldhash::quality::FixedState;
 
 /// With five bits set per key, about 1 % of the keys that are absent pass the filter.
-const BITS_A_KEY: usize = 10;
-const SET_A_KEY: u64 = 5;
+const BITS_PER_KEY: usize = 10;
+const HASHES_PER_KEY: u64 = 5;
 
 #[derive(Debug)]
-pub(super) struct Filter(Vec<u64>);
+pub(super) struct BloomFilter(Vec<u64>);
 
-impl Filter {
+impl BloomFilter {
     /// Creates a Bloom filter sized for `keys` keys.
     pub(super) fn new(keys: usize) -> Self {
-        Self(vec![0; (keys * BITS_A_KEY).div_ceil(64).max(1)])
+        Self(vec![0; (keys * BITS_PER_KEY).div_ceil(64).max(1)])
     }
 
     pub(super) fn add(&mut self, key: &[u8]) {
@@ -25,7 +25,7 @@ impl Filter {
         }
     }
 
-    pub(super) fn may_hold(&self, key: &[u8]) -> bool {
+    pub(super) fn may_contain(&self, key: &[u8]) -> bool {
         self.bits(key).all(|bit| self.0[bit / 64] & (1 << (bit % 64)) != 0)
     }
 
@@ -35,8 +35,8 @@ impl Filter {
         // Derive all hash functions from the two halves of one hash (Kirsch and Mitzenmacher,
         // 2006).
         let (start, step) = (hash & u64::from(u32::MAX), hash >> 32 | 1);
-        (0..SET_A_KEY).map(move |turn| {
-            let bit = start.wrapping_add(turn.wrapping_mul(step)) % bits;
+        (0..HASHES_PER_KEY).map(move |round| {
+            let bit = start.wrapping_add(round.wrapping_mul(step)) % bits;
             usize::try_from(bit).expect("there are as many bits in memory")
         })
     }
@@ -44,16 +44,16 @@ impl Filter {
 
 #[cfg(test)]
 mod tests {
-    use super::Filter;
+    use super::BloomFilter;
 
     #[test]
-    fn what_was_added_is_always_found_and_little_else() {
+    fn no_false_negatives_and_few_false_positives() {
         let key = |number: u32| number.to_be_bytes();
-        let mut filter = Filter::new(10_000);
+        let mut filter = BloomFilter::new(10_000);
         (0..10_000).for_each(|number| filter.add(&key(number)));
-        assert!((0..10_000).all(|number| filter.may_hold(&key(number))));
-        let wrong = (10_000..20_000).filter(|number| filter.may_hold(&key(*number))).count();
+        assert!((0..10_000).all(|number| filter.may_contain(&key(number))));
+        let wrong = (10_000..20_000).filter(|number| filter.may_contain(&key(*number))).count();
         assert!(wrong < 400, "{wrong}");
-        assert!(!Filter::new(0).may_hold(b"anything"));
+        assert!(!BloomFilter::new(0).may_contain(b"anything"));
     }
 }

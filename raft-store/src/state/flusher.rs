@@ -10,7 +10,7 @@ use std::thread::JoinHandle;
 use tokio::sync::oneshot;
 
 #[derive(Debug)]
-pub(super) enum Request {
+pub(super) enum FlushRequest {
     /// Flush the state in the background, because a lot of unsynced data has accumulated.
     Write,
     /// Write the buffered audit leaves to their files, without syncing.
@@ -21,13 +21,13 @@ pub(super) enum Request {
 /// Starts the flusher thread. It exits when the sender is dropped, or when `flush` returns `None`
 /// because the store was dropped.
 pub(super) fn start(
-    flush: impl Fn(&Request) -> Option<io::Result<()>> + Send + 'static,
-    requests: Receiver<Request>,
+    flush: impl Fn(&FlushRequest) -> Option<io::Result<()>> + Send + 'static,
+    requests: Receiver<FlushRequest>,
 ) -> io::Result<JoinHandle<()>> {
     std::thread::Builder::new().name("state-flusher".into()).spawn(move || {
         for request in requests {
             let Some(flushed) = flush(&request) else { return };
-            if let Request::Flush(done) = request {
+            if let FlushRequest::Flush(done) = request {
                 // The caller may have stopped waiting.
                 let _ = done.send(flushed);
             }
@@ -35,6 +35,6 @@ pub(super) fn start(
     })
 }
 
-pub(super) fn queue() -> (Sender<Request>, Receiver<Request>) {
+pub(super) fn queue() -> (Sender<FlushRequest>, Receiver<FlushRequest>) {
     channel()
 }

@@ -15,26 +15,26 @@ use thiserror::Error;
 use wal::Files;
 
 use crate::snapshots::{SnapshotDirectory, SnapshotFile};
-use crate::state::current::Current;
+use crate::state::current::CurrentPointer;
 use crate::state::layer::Layer;
-use crate::state::open_generation::Loaded;
-use crate::storage::corruption::Damage;
-use crate::storage::digest::SetKey;
+use crate::state::open_generation::OpenGeneration;
+use crate::storage::corruption::Corruption;
+use crate::storage::digest::DigestKey;
 use crate::storage::files::{
-    damaged, make_dir, read, remove_if_there, unix_seconds, write_durably,
+    corruption_error, make_dir, read, remove_if_exists, unix_seconds, write_durably,
 };
-use crate::storage::state_meta::{NOTE_KEY, Note};
+use crate::storage::state_meta::{META_KEY, StateMeta};
 
 /// How long to wait for sled's file lock, which is released shortly after a database is dropped.
 const LOCK_WAIT: Duration = Duration::from_secs(3);
 
 /// After this many consecutive crashes while opening a sled directory, it is treated as corrupt. A
 /// few crashes can have other causes, such as a memory limit or a liveness probe.
-const DEATHS_MAX: u32 = 20;
+const OPEN_CRASHES_MAX: u32 = 20;
 
 /// The marker file written to a sled directory that was found corrupt while in use. It contains the
 /// reason.
-const CONDEMNED: &str = "CONDEMNED";
+const CORRUPT_MARKER: &str = "CONDEMNED";
 
 #[derive(Debug)]
 pub(crate) struct Generations {
@@ -42,17 +42,17 @@ pub(crate) struct Generations {
     dir: PathBuf,
     quarantine: PathBuf,
     cache_bytes: u64,
-    key: SetKey,
+    key: DigestKey,
     /// The number to give the next sled directory.
     next: AtomicU64,
 }
 
 /// An error from opening the state's sled directory.
 #[derive(Debug, Error)]
-pub(crate) enum Unopened {
+pub(crate) enum GenerationError {
     /// The stored state is corrupt. No files were modified, except by sled's own recovery.
     #[error("{0}")]
-    Damaged(Damage),
+    Corrupt(Corruption),
     /// The marker file that counts open attempts could not be updated. The state itself may be
     /// intact.
     #[error("cannot write the file state/OPENING: {0}")]
@@ -65,7 +65,7 @@ impl Generations {
         dir: PathBuf,
         quarantine: PathBuf,
         cache_bytes: u64,
-        key: SetKey,
+        key: DigestKey,
     ) -> io::Result<Self> {
         make_dir(&*disk, &dir)?;
         let number = |name: &String| name.strip_prefix("gen-")?.parse::<u64>().ok();
@@ -74,7 +74,7 @@ impl Generations {
         Ok(Self { disk, dir, quarantine, cache_bytes, key, next })
     }
 
-    pub(crate) fn key(&self) -> &SetKey {
+    pub(crate) fn key(&self) -> &DigestKey {
         &self.key
     }
 
@@ -89,70 +89,71 @@ impl Generations {
 
     /// Reads the `CURRENT` file, which names the active sled directory. Returns `None` if there is
     /// no such file.
-    pub(crate) fn current(&self) -> io::Result<Option<Current>> {
+    pub(crate) fn current(&self) -> io::Result<Option<CurrentPointer>> {
         let text = match read(&*self.disk, &self.dir.join("CURRENT")) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             text => text?,
         };
-        let current = Current::parse(&text);
-        let current = current.ok_or_else(|| damaged("the file state/CURRENT is malformed"))?;
+        let current = CurrentPointer::parse(&text);
+        let current =
+            current.ok_or_else(|| corruption_error("the file state/CURRENT is malformed"))?;
         // Never reuse the number in `CURRENT`, even if its directory has been quarantined.
         self.next.fetch_max(current.number + 1, Ordering::Relaxed);
         Ok(Some(current))
     }
 
     /// Activates a sled directory by atomically rewriting the `CURRENT` file.
-    pub(crate) fn switch(&self, current: &Current) -> io::Result<()> {
+    pub(crate) fn activate(&self, current: &CurrentPointer) -> io::Result<()> {
         let text = current.to_string();
         write_durably(&*self.disk, &self.dir.join("CURRENT"), text.as_bytes())
     }
 
     /// Marks a sled directory as corrupt, so that the next startup rebuilds it even if it passes
     /// verification.
-    pub(crate) fn condemn(&self, number: u64, why: &str) -> io::Result<()> {
-        write_durably(&*self.disk, &self.path(number).join(CONDEMNED), why.as_bytes())
+    pub(crate) fn mark_corrupt(&self, number: u64, why: &str) -> io::Result<()> {
+        write_durably(&*self.disk, &self.path(number).join(CORRUPT_MARKER), why.as_bytes())
     }
 
     /// Opens a sled directory and its base snapshot, and verifies all records.
     pub(crate) fn open(
         &self,
-        current: &Current,
+        current: &CurrentPointer,
         snapshots: &SnapshotDirectory,
-    ) -> Result<Loaded, Unopened> {
-        if let Ok(why) = read(&*self.disk, &self.path(current.number).join(CONDEMNED)) {
+    ) -> Result<OpenGeneration, GenerationError> {
+        if let Ok(why) = read(&*self.disk, &self.path(current.number).join(CORRUPT_MARKER)) {
             let why = format!("while it was in use: {}", String::from_utf8_lossy(&why));
-            return Err(Unopened::Damaged(Damage::new(why)));
+            return Err(GenerationError::Corrupt(Corruption::new(why)));
         }
         let marker = self.dir.join("OPENING");
-        let deaths = read(&*self.disk, &marker).map_or(0, |text| number_in(&text).unwrap_or(0));
-        if deaths >= DEATHS_MAX {
-            return Err(Unopened::Damaged(Damage::new(format!(
+        let deaths = read(&*self.disk, &marker).map_or(0, |text| parse_number(&text).unwrap_or(0));
+        if deaths >= OPEN_CRASHES_MAX {
+            return Err(GenerationError::Corrupt(Corruption::new(format!(
                 "the process died {deaths} times in a row while opening it, although no \
                  corruption was found. Check whether a memory limit or a liveness probe is \
                  killing the process"
             ))));
         }
         let text = format!("{}\n", deaths + 1);
-        write_durably(&*self.disk, &marker, text.as_bytes()).map_err(Unopened::Marker)?;
+        write_durably(&*self.disk, &marker, text.as_bytes()).map_err(GenerationError::Marker)?;
         let checked = panics::contain(|| {
             let base = current.base.as_ref().map(|name| self.base(name, snapshots)).transpose()?;
             let tree = self.open_tree(current.number)?;
-            Loaded::check(current.number, tree, base, &self.key)
+            OpenGeneration::load_and_verify(current.number, tree, base, &self.key)
         });
         let loaded =
-            checked.unwrap_or_else(|panicked| Err(Damage::new(format!("sled: {panicked}"))));
-        self.disk.remove(&marker).map_err(Unopened::Marker)?;
-        loaded.map_err(Unopened::Damaged)
+            checked.unwrap_or_else(|panicked| Err(Corruption::new(format!("sled: {panicked}"))));
+        self.disk.remove(&marker).map_err(GenerationError::Marker)?;
+        loaded.map_err(GenerationError::Corrupt)
     }
 
-    fn base(&self, name: &str, snapshots: &SnapshotDirectory) -> Result<Layer, Damage> {
-        let missing = || Damage::new("its base snapshot is damaged or missing");
+    fn base(&self, name: &str, snapshots: &SnapshotDirectory) -> Result<Layer, Corruption> {
+        let missing = || Corruption::new("its base snapshot is damaged or missing");
         let snapshot = snapshots.find(name).ok_or_else(missing)?;
         Layer::snapshot(&*self.disk, snapshot)
-            .map_err(|error| Damage::new(format!("cannot open its base snapshot: {error}")))
+            .map_err(|error| Corruption::new(format!("cannot open its base snapshot: {error}")))
     }
 
-    fn open_tree(&self, number: u64) -> Result<sled::Db, Damage> {
+    fn open_tree(&self, number: u64) -> Result<sled::Db, Corruption> {
         let path = self.path(number);
         remove_torn_snapshots(&*self.disk, &path)?;
         let config = sled::Config::new()
@@ -168,39 +169,42 @@ impl Generations {
                 Err(error) if is_locked(&error) && Instant::now() < deadline => {
                     std::thread::sleep(Duration::from_millis(10));
                 }
-                Err(sled::Error::Io(error)) if wal::is_shortage(&error) => {
+                Err(sled::Error::Io(error)) if wal::is_resource_exhausted(&error) => {
                     std::thread::sleep(Duration::from_millis(20));
                 }
-                Err(error) => return Err(Damage::of_sled(&error)),
+                Err(error) => return Err(Corruption::from_sled(&error)),
                 Ok(tree) => return Ok(tree),
             }
         }
     }
 
     /// Creates a sled directory for an empty state, without activating it.
-    pub(crate) fn empty(&self) -> io::Result<Loaded> {
-        self.make(None, Note::default())
+    pub(crate) fn create_empty(&self) -> io::Result<OpenGeneration> {
+        self.create(None, StateMeta::default())
     }
 
     /// Creates and syncs a sled directory that uses `snapshot` as its base, without activating it.
-    pub(crate) fn over(&self, snapshot: &SnapshotFile) -> io::Result<Loaded> {
+    pub(crate) fn create_from_snapshot(
+        &self,
+        snapshot: &SnapshotFile,
+    ) -> io::Result<OpenGeneration> {
         let base = Layer::snapshot(&*self.disk, snapshot.clone())?;
-        let note = Note {
+        let state_meta = StateMeta {
             applied: snapshot.meta.last_log_id,
             membership: snapshot.meta.last_membership.clone(),
-            ..snapshot.contents.sums.clone()
+            ..snapshot.contents.totals.clone()
         };
-        self.make(Some(base), note)
+        self.create(Some(base), state_meta)
     }
 
-    fn make(&self, base: Option<Layer>, note: Note) -> io::Result<Loaded> {
+    fn create(&self, base: Option<Layer>, state_meta: StateMeta) -> io::Result<OpenGeneration> {
         // Allocate the number atomically, because a snapshot installation and a snapshot build can
         // get here concurrently.
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let tree = self.open_tree(number).map_err(|damage| io::Error::other(damage.to_string()))?;
-        tree.insert(NOTE_KEY, note.seal(&self.key)).map_err(io::Error::other)?;
+        tree.insert(META_KEY, state_meta.seal(&self.key)).map_err(io::Error::other)?;
         self.sync(number, &tree)?;
-        Ok(Loaded::new(number, tree, base, note))
+        Ok(OpenGeneration::new(number, tree, base, state_meta))
     }
 
     /// sled's `flush` writes without a sync on Linux, so the file is synced here.
@@ -221,7 +225,7 @@ impl Generations {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             moved => moved?,
         }
-        remove_if_there(&*self.disk, &self.dir.join("OPENING"))?;
+        remove_if_exists(&*self.disk, &self.dir.join("OPENING"))?;
         self.disk.sync_dir(&self.dir)?;
         self.disk.sync_dir(&self.quarantine)
     }
@@ -273,7 +277,7 @@ fn remove_torn_snapshots(disk: &dyn Files, path: &Path) -> io::Result<()> {
 }
 
 /// Parses a file that holds only a number.
-fn number_in(text: &[u8]) -> Option<u32> {
+fn parse_number(text: &[u8]) -> Option<u32> {
     std::str::from_utf8(text).ok()?.trim().parse().ok()
 }
 

@@ -8,45 +8,45 @@
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use model::{Broken, Record};
+use model::{Record, StateReadError};
 use wal::{DataFile, Files};
 
-use crate::snapshots::{CHUNK_RECORDS, Place, SnapshotFile, read_chunk};
-use crate::state::chunk::Chunk;
-use crate::state::run::{self, Contents};
+use crate::snapshots::{CHUNK_RECORDS, ChunkLocation, SnapshotFile, read_chunk};
+use crate::state::chunk::ParsedChunk;
+use crate::state::run::{self, RunIndex};
 
 /// The sizes of the direct-mapped chunk caches for a snapshot and for a sorted run.
 const SNAPSHOT_SLOTS: usize = 256;
 const RUN_SLOTS: usize = 64;
 /// The number of records that a scan first reads from a layer. Each further read doubles it.
-const FIRST_STEP: usize = 8;
+const INITIAL_SCAN_RECORDS: usize = 8;
 
 /// Immutable sorted records, with a bitmap that hides the superseded ones. A clone gets its own
 /// bitmap, so later changes do not affect it.
 #[derive(Clone, Debug)]
 pub(crate) struct Layer {
-    body: Arc<Body>,
+    body: Arc<LayerData>,
     hidden: Vec<u64>,
 }
 
 #[derive(Debug)]
-struct Body {
-    source: Source,
+struct LayerData {
+    source: LayerSource,
     records: u64,
-    recent: Mutex<Vec<Option<Recent>>>,
+    cache: Mutex<Vec<Option<CachedChunk>>>,
 }
 
 #[derive(Debug)]
-enum Source {
+enum LayerSource {
     Snapshot { snapshot: SnapshotFile, file: Arc<dyn DataFile> },
-    Run { tree: sled::Db, number: u32, contents: Arc<Contents> },
+    Run { tree: sled::Db, number: u32, contents: Arc<RunIndex> },
 }
 
 /// A cached chunk, with its number.
-type Recent = (usize, Arc<Chunk>);
+type CachedChunk = (usize, Arc<ParsedChunk>);
 
 /// A record found in a layer.
-pub(super) struct Found {
+pub(super) struct LayerRecord {
     pub(super) ordinal: u64,
     pub(super) value: Vec<u8>,
 }
@@ -54,19 +54,22 @@ pub(super) struct Found {
 impl Layer {
     pub(crate) fn snapshot(disk: &dyn Files, snapshot: SnapshotFile) -> io::Result<Self> {
         let file = disk.open(&snapshot.path)?;
-        let records = snapshot.contents.sums.records;
-        Self::new(Source::Snapshot { snapshot, file }, records, SNAPSHOT_SLOTS)
+        let records = snapshot.contents.totals.records;
+        Self::new(LayerSource::Snapshot { snapshot, file }, records, SNAPSHOT_SLOTS)
     }
 
-    pub(super) fn run(tree: sled::Db, number: u32, contents: Arc<Contents>) -> io::Result<Self> {
+    pub(super) fn run(tree: sled::Db, number: u32, contents: Arc<RunIndex>) -> io::Result<Self> {
         let records = contents.records;
-        Self::new(Source::Run { tree, number, contents }, records, RUN_SLOTS)
+        Self::new(LayerSource::Run { tree, number, contents }, records, RUN_SLOTS)
     }
 
-    fn new(source: Source, records: u64, slots: usize) -> io::Result<Self> {
+    fn new(source: LayerSource, records: u64, slots: usize) -> io::Result<Self> {
         let words = usize::try_from(records.div_ceil(64)).map_err(io::Error::other)?;
         let recent = Mutex::new(vec![None; slots]);
-        Ok(Self { body: Arc::new(Body { source, records, recent }), hidden: vec![0; words] })
+        Ok(Self {
+            body: Arc::new(LayerData { source, records, cache: recent }),
+            hidden: vec![0; words],
+        })
     }
 
     /// Copies this sorted run into another sled database as run `number`. Calls `each` with every
@@ -75,42 +78,42 @@ impl Layer {
         &self,
         tree: &sled::Db,
         number: u32,
-        each: impl FnMut(&[u8]) -> Result<(), Broken>,
-    ) -> Result<Self, Broken> {
-        let Source::Run { tree: from, number: run, contents } = &self.body.source else {
-            return Err(Broken("only a sorted run can be copied, not a snapshot".into()));
+        each: impl FnMut(&[u8]) -> Result<(), StateReadError>,
+    ) -> Result<Self, StateReadError> {
+        let LayerSource::Run { tree: from, number: run, contents } = &self.body.source else {
+            return Err(StateReadError("only a sorted run can be copied, not a snapshot".into()));
         };
         let copied = run::copy((from, *run), (tree, number), each);
-        copied.map_err(|Broken(why)| self.body.broken(&io::Error::other(why)))?;
+        copied.map_err(|StateReadError(why)| self.body.broken(&io::Error::other(why)))?;
         Self::run(tree.clone(), number, Arc::clone(contents))
             .map_err(|error| self.body.broken(&error))
     }
 
     /// Copies the bitmap of superseded records from `other`, which must contain the same records.
-    pub(super) fn hide_as(&mut self, other: &Self) {
+    pub(super) fn copy_hidden_from(&mut self, other: &Self) {
         self.hidden.clone_from(&other.hidden);
     }
 
     /// Returns the snapshot file behind this layer, or `None` if the layer is stored in sled.
     pub(crate) fn file(&self) -> Option<&SnapshotFile> {
         match &self.body.source {
-            Source::Snapshot { snapshot, .. } => Some(snapshot),
-            Source::Run { .. } => None,
+            LayerSource::Snapshot { snapshot, .. } => Some(snapshot),
+            LayerSource::Run { .. } => None,
         }
     }
 
-    fn places(&self) -> &[Place] {
-        self.body.places()
+    fn chunk_index(&self) -> &[ChunkLocation] {
+        self.body.chunk_index()
     }
 
     /// Counts the records that have not been overwritten or deleted.
-    pub(super) fn shown(&self) -> u64 {
+    pub(super) fn live_count(&self) -> u64 {
         let hidden: u64 = self.hidden.iter().map(|word| u64::from(word.count_ones())).sum();
         self.body.records - hidden
     }
 
     /// Marks the record with this key as superseded, if the layer has one.
-    pub(super) fn hide_named(&mut self, key: &[u8]) -> Result<(), Broken> {
+    pub(super) fn hide_key(&mut self, key: &[u8]) -> Result<(), StateReadError> {
         if let Some(found) = self.find(key)? {
             self.hide(found.ordinal);
         }
@@ -118,38 +121,38 @@ impl Layer {
     }
 
     pub(super) fn hide(&mut self, ordinal: u64) {
-        let (word, bit) = place_of_bit(ordinal);
+        let (word, bit) = bit_position(ordinal);
         self.hidden[word] |= bit;
     }
 
     fn is_hidden(&self, ordinal: u64) -> bool {
-        let (word, bit) = place_of_bit(ordinal);
+        let (word, bit) = bit_position(ordinal);
         self.hidden[word] & bit != 0
     }
 
     /// Looks up `key`, ignoring a record that has since been overwritten or deleted.
-    pub(super) fn find(&self, key: &[u8]) -> Result<Option<Found>, Broken> {
-        if let Source::Run { contents, .. } = &self.body.source
-            && !contents.filter.may_hold(key)
+    pub(super) fn find(&self, key: &[u8]) -> Result<Option<LayerRecord>, StateReadError> {
+        if let LayerSource::Run { contents, .. } = &self.body.source
+            && !contents.filter.may_contain(key)
         {
             return Ok(None);
         }
         let Some(chunk) = self.chunk_of(key) else { return Ok(None) };
         let body = self.body.chunk(chunk)?;
         let Some((number, value)) = body.find(key) else { return Ok(None) };
-        let ordinal = self.places()[chunk].ordinal + number;
-        Ok((!self.is_hidden(ordinal)).then(|| Found { ordinal, value: value.to_vec() }))
+        let ordinal = self.chunk_index()[chunk].ordinal + number;
+        Ok((!self.is_hidden(ordinal)).then(|| LayerRecord { ordinal, value: value.to_vec() }))
     }
 
     /// Iterates in key order over the live records with `prefix`, starting at key `start`. `wanted`
     /// is the most that the caller will consume, and limits the first read.
-    pub(super) fn from<'a>(
+    pub(super) fn iter_from<'a>(
         &'a self,
         prefix: &'a [u8],
         start: &[u8],
         wanted: usize,
-    ) -> impl Iterator<Item = Result<Record, Broken>> + use<'a> {
-        let mut step = wanted.clamp(1, FIRST_STEP);
+    ) -> impl Iterator<Item = Result<Record, StateReadError>> + use<'a> {
+        let mut step = wanted.clamp(1, INITIAL_SCAN_RECORDS);
         let mut start = Some(start.to_vec());
         let steps = std::iter::from_fn(move || {
             let from = start.take()?;
@@ -171,15 +174,20 @@ impl Layer {
     }
 
     /// Returns up to `limit` live records with `prefix`, in key order, starting at key `start`.
-    fn scan(&self, prefix: &[u8], start: &[u8], limit: usize) -> Result<Vec<Record>, Broken> {
+    fn scan(
+        &self,
+        prefix: &[u8],
+        start: &[u8],
+        limit: usize,
+    ) -> Result<Vec<Record>, StateReadError> {
         let mut found = Vec::new();
-        let places = self.places();
+        let locations = self.chunk_index();
         let mut chunk = self.chunk_of(start).unwrap_or(0);
-        while chunk < places.len() && found.len() < limit {
-            let Some(next) = self.chunk_shown(chunk) else { break };
+        while chunk < locations.len() && found.len() < limit {
+            let Some(next) = self.next_live_chunk(chunk) else { break };
             chunk = next;
             let body = self.body.chunk(chunk)?;
-            for (ordinal, (name, value)) in (places[chunk].ordinal..).zip(body.records()) {
+            for (ordinal, (name, value)) in (locations[chunk].ordinal..).zip(body.records()) {
                 if name < start || self.is_hidden(ordinal) {
                     continue;
                 }
@@ -194,12 +202,12 @@ impl Layer {
     }
 
     /// Iterates over all live records in key order, bypassing the chunk cache.
-    pub(super) fn all(&self) -> impl Iterator<Item = Result<Record, Broken>> + '_ {
+    pub(super) fn all(&self) -> impl Iterator<Item = Result<Record, StateReadError>> + '_ {
         let mut next = 0;
         let chunks = std::iter::from_fn(move || {
-            let chunk = self.chunk_shown(next)?;
+            let chunk = self.next_live_chunk(next)?;
             next = chunk + 1;
-            Some(self.shown_of(chunk))
+            Some(self.live_records(chunk))
         });
         chunks.flat_map(|chunk| match chunk {
             Ok(records) => records.into_iter().map(Ok).collect(),
@@ -207,88 +215,88 @@ impl Layer {
         })
     }
 
-    fn shown_of(&self, chunk: usize) -> Result<Vec<Record>, Broken> {
+    fn live_records(&self, chunk: usize) -> Result<Vec<Record>, StateReadError> {
         let body = self.body.read(chunk)?;
-        let mut shown = Vec::new();
-        for (ordinal, (name, value)) in (self.places()[chunk].ordinal..).zip(body.records()) {
+        let mut live = Vec::new();
+        for (ordinal, (name, value)) in (self.chunk_index()[chunk].ordinal..).zip(body.records()) {
             if !self.is_hidden(ordinal) {
-                shown.push((name.to_vec(), value.to_vec()));
+                live.push((name.to_vec(), value.to_vec()));
             }
         }
-        Ok(shown)
+        Ok(live)
     }
 
     /// Returns the first chunk at or after `chunk` that has a live record, skipping fully
     /// superseded chunks.
-    fn chunk_shown(&self, chunk: usize) -> Option<usize> {
-        let places = self.places();
-        let shown = self.next_shown(places.get(chunk)?.ordinal);
-        let found = places.partition_point(|place| place.ordinal <= shown) - 1;
-        (shown < self.body.records).then_some(found)
+    fn next_live_chunk(&self, chunk: usize) -> Option<usize> {
+        let locations = self.chunk_index();
+        let live = self.next_live(locations.get(chunk)?.ordinal);
+        let found = locations.partition_point(|location| location.ordinal <= live) - 1;
+        (live < self.body.records).then_some(found)
     }
 
     /// The chunk that would hold this key.
     fn chunk_of(&self, key: &[u8]) -> Option<usize> {
-        self.places().partition_point(|place| *place.first <= *key).checked_sub(1)
+        self.chunk_index().partition_point(|location| *location.first <= *key).checked_sub(1)
     }
 
     /// Returns the position of the first live record at or after `ordinal`.
-    fn next_shown(&self, ordinal: u64) -> u64 {
-        let (mut word, bit) = place_of_bit(ordinal);
+    fn next_live(&self, ordinal: u64) -> u64 {
+        let (mut word, bit) = bit_position(ordinal);
         // Invert the bitmap to find live records, masking out positions before `ordinal`.
-        let mut shown = !self.hidden.get(word).copied().unwrap_or(0) & !(bit - 1);
-        while shown == 0 && word + 1 < self.hidden.len() {
+        let mut live = !self.hidden.get(word).copied().unwrap_or(0) & !(bit - 1);
+        while live == 0 && word + 1 < self.hidden.len() {
             word += 1;
-            shown = !self.hidden[word];
+            live = !self.hidden[word];
         }
-        word as u64 * 64 + u64::from(shown.trailing_zeros())
+        word as u64 * 64 + u64::from(live.trailing_zeros())
     }
 }
 
-impl Body {
-    fn places(&self) -> &[Place] {
+impl LayerData {
+    fn chunk_index(&self) -> &[ChunkLocation] {
         match &self.source {
-            Source::Snapshot { snapshot, .. } => &snapshot.contents.places,
-            Source::Run { contents, .. } => &contents.places,
+            LayerSource::Snapshot { snapshot, .. } => &snapshot.contents.chunks,
+            LayerSource::Run { contents, .. } => &contents.chunks,
         }
     }
 
-    fn chunk(&self, number: usize) -> Result<Arc<Chunk>, Broken> {
+    fn chunk(&self, number: usize) -> Result<Arc<ParsedChunk>, StateReadError> {
         let slot;
         {
-            let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+            let recent = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
             slot = number % recent.len();
             if let Some((_, body)) = recent[slot].as_ref().filter(|(held, _)| *held == number) {
                 return Ok(Arc::clone(body));
             }
         }
         let body = Arc::new(self.read(number)?);
-        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut recent = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         recent[slot] = Some((number, Arc::clone(&body)));
         Ok(body)
     }
 
-    fn read(&self, number: usize) -> Result<Chunk, Broken> {
+    fn read(&self, number: usize) -> Result<ParsedChunk, StateReadError> {
         let body = match &self.source {
-            Source::Snapshot { snapshot, file } => {
-                read_chunk(&**file, &snapshot.contents.places[number])
+            LayerSource::Snapshot { snapshot, file } => {
+                read_chunk(&**file, &snapshot.contents.chunks[number])
             }
-            Source::Run { tree, number: run, .. } => run::read_chunk(tree, *run, number),
+            LayerSource::Run { tree, number: run, .. } => run::read_chunk(tree, *run, number),
         };
-        body.and_then(Chunk::parse).map_err(|error| self.broken(&error))
+        body.and_then(ParsedChunk::parse).map_err(|error| self.broken(&error))
     }
 
-    fn broken(&self, error: &io::Error) -> Broken {
+    fn broken(&self, error: &io::Error) -> StateReadError {
         match &self.source {
-            Source::Snapshot { snapshot, .. } => {
-                Broken(format!("{}: {error}", snapshot.path.display()))
+            LayerSource::Snapshot { snapshot, .. } => {
+                StateReadError(format!("{}: {error}", snapshot.path.display()))
             }
-            Source::Run { number, .. } => Broken(format!("run {number}: {error}")),
+            LayerSource::Run { number, .. } => StateReadError(format!("run {number}: {error}")),
         }
     }
 }
 
-fn place_of_bit(ordinal: u64) -> (usize, u64) {
+fn bit_position(ordinal: u64) -> (usize, u64) {
     let word = usize::try_from(ordinal / 64).expect("it was made to fit in memory");
     (word, 1 << (ordinal % 64))
 }

@@ -4,12 +4,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Counts the command bytes applied since startup, and how many of them a snapshot covers.
 #[derive(Debug, Default)]
-pub(crate) struct LogWeight {
+pub(crate) struct LogSize {
     applied: AtomicU64,
     in_snapshot: AtomicU64,
 }
 
-impl LogWeight {
+impl LogSize {
     pub(crate) fn add(&self, bytes: u64) {
         self.applied.fetch_add(bytes, Ordering::Relaxed);
     }

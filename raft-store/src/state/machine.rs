@@ -5,24 +5,24 @@ use std::io;
 use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt};
-use model::{Broken, Change, Changes, Command};
+use model::{Change, Changes, Command, StateReadError};
 use openraft::entry::RaftPayload;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 
 use crate::disk_budget::DiskBudget;
 use crate::metrics::SNAPSHOT_INSTALLS;
-use crate::snapshots::{Built, SnapshotDirectory, SnapshotFile, size_estimate};
-use crate::state::log_size::LogWeight;
+use crate::snapshots::{RaftSnapshot, SnapshotDirectory, SnapshotFile, size_estimate};
+use crate::state::log_size::LogSize;
 use crate::state::overlay::Overlay;
-use crate::state::snapshot_builder::Builder;
-use crate::state::store::Store;
+use crate::state::snapshot_builder::SnapshotBuilder;
+use crate::state::store::StateStore;
 use crate::state::view::View;
 use crate::storage::completion::completion;
-use crate::storage::files::in_background;
-use crate::storage::state_meta::Note;
+use crate::storage::files::run_blocking;
+use crate::storage::state_meta::StateMeta;
 use crate::subscribers::Subscribers;
-use crate::types::{Entry, LogId, Membership, Reply, SnapshotMeta, TypeConfig, term_of};
+use crate::types::{ApplyResult, Entry, LogId, Membership, SnapshotMeta, TypeConfig, term_of};
 
 /// The maximum number of entries applied in one batch. Readers are blocked while a batch is
 /// written.
@@ -30,72 +30,79 @@ const BATCH_ENTRIES: usize = 256;
 
 #[derive(Clone, Debug)]
 pub(crate) struct StateMachine {
-    store: Arc<Store>,
+    store: Arc<StateStore>,
     snapshots: Arc<SnapshotDirectory>,
     /// The Raft log, used to wait until entries are durable before applying them. `None` in tests
     /// of the state machine alone.
     log: Option<wal::Log>,
-    weight: Arc<LogWeight>,
+    log_size: Arc<LogSize>,
     budget: Arc<DiskBudget>,
     format_max: u16,
     subscribers: Subscribers,
 }
 
 /// The effects of a batch of log entries, computed but not yet written to the store.
-pub(crate) struct Decided {
+pub(crate) struct BatchEffects {
     pub(crate) changes: Changes,
-    pub(crate) note: Note,
+    pub(crate) meta: StateMeta,
     /// The new head of the audit log and the encoded new leaves, or `None` if the batch produced no
     /// leaves.
     pub(crate) leaves: Option<(model::AuditHead, Vec<u8>)>,
     /// The change that each entry made, or `None` for an entry that changed nothing.
     applied: Vec<Option<Change>>,
-    replies: Vec<Reply>,
+    replies: Vec<ApplyResult>,
     bytes: u64,
 }
 
 impl StateMachine {
     pub(crate) fn new(
-        store: Arc<Store>,
+        store: Arc<StateStore>,
         snapshots: Arc<SnapshotDirectory>,
         log: Option<wal::Log>,
-        weight: Arc<LogWeight>,
+        weight: Arc<LogSize>,
         budget: Arc<DiskBudget>,
         format_max: u16,
     ) -> Self {
         let subscribers = Subscribers::default();
-        Self { store, snapshots, log, weight, budget, format_max, subscribers }
+        Self { store, snapshots, log, log_size: weight, budget, format_max, subscribers }
     }
 
     pub(crate) fn subscribers(&self) -> Subscribers {
         self.subscribers.clone()
     }
 
-    fn builder(&self) -> Builder {
-        Builder::new(Arc::clone(&self.store), Arc::clone(&self.snapshots), Arc::clone(&self.weight))
+    fn builder(&self) -> SnapshotBuilder {
+        SnapshotBuilder::new(
+            Arc::clone(&self.store),
+            Arc::clone(&self.snapshots),
+            Arc::clone(&self.log_size),
+        )
     }
 
     async fn apply_batch(&self, batch: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         let Some((last, _)) = batch.last() else { return Ok(()) };
         self.await_log(last.log_id.index()).await?;
         let (entries, responders): (Vec<Entry>, Vec<_>) = batch.into_iter().unzip();
-        let decided = decide(&self.store, entries, self.format_max).map_err(io::Error::other)?;
-        if let Some((head, leaves)) = &decided.leaves {
+        let effects =
+            evaluate_batch(&self.store, entries, self.format_max).map_err(io::Error::other)?;
+        if let Some((head, leaves)) = &effects.leaves {
             self.subscribers.appended(self.store.append(head, leaves), leaves);
         }
-        let written = decided.changes.iter();
+        let written = effects.changes.iter();
         let touched: Vec<_> = written
-            .filter_map(|(record, value)| model::Touched::of(record, value.as_ref()?))
+            .filter_map(|(record, value)| {
+                model::KeyNotification::from_record(record, value.as_ref()?)
+            })
             .collect();
-        self.store.commit(decided.changes, decided.note).map_err(io::Error::other)?;
+        self.store.commit(effects.changes, effects.meta).map_err(io::Error::other)?;
         self.subscribers.touched(&touched);
-        self.weight.add(decided.bytes);
-        for (change, reply) in decided.applied.iter().zip(&decided.replies) {
-            if let (Some(change), Reply(Some(Ok(answer)), _)) = (change, reply) {
+        self.log_size.add(effects.bytes);
+        for (change, reply) in effects.applied.iter().zip(&effects.replies) {
+            if let (Some(change), ApplyResult(Some(Ok(answer)), _)) = (change, reply) {
                 self.subscribers.applied(change, &answer.receipt);
             }
         }
-        for (responder, reply) in responders.into_iter().zip(decided.replies) {
+        for (responder, reply) in responders.into_iter().zip(effects.replies) {
             if let Some(responder) = responder {
                 responder.send(reply);
             }
@@ -117,39 +124,41 @@ impl StateMachine {
     }
 }
 
-pub(crate) fn decide(
-    store: &Store,
+pub(crate) fn evaluate_batch(
+    store: &StateStore,
     entries: Vec<Entry>,
     format_max: u16,
-) -> Result<Decided, Broken> {
-    let mut note = store.note();
+) -> Result<BatchEffects, StateReadError> {
+    let mut state_meta = store.meta();
     let mut replies = Vec::with_capacity(entries.len());
     let mut applied = Vec::with_capacity(entries.len());
     let (mut bytes, mut leaves) = (0, Vec::new());
     store.read(|view| {
         let mut records = Overlay::new(view);
         for entry in entries {
-            note.applied = Some(entry.log_id);
+            state_meta.applied = Some(entry.log_id);
             if let Some(membership) = entry.payload.get_membership() {
-                note.membership = Membership::new(Some(entry.log_id), membership);
+                state_meta.membership = Membership::new(Some(entry.log_id), membership);
             }
             let EntryPayload::Normal(proposal) = entry.payload else {
                 applied.push(None);
-                replies.push(Reply(None, None));
+                replies.push(ApplyResult(None, None));
                 continue;
             };
             let index = entry.log_id.index();
             bytes += proposal.0.len() as u64;
-            let command = Command::from_bytes(&proposal.0)
-                .map_err(|error| Broken(format!("the command of entry {index}: {error}")))?;
+            let command = Command::from_bytes(&proposal.0).map_err(|error| {
+                StateReadError(format!("the command of entry {index}: {error}"))
+            })?;
             let (effects, outcome) =
                 model::apply(&records, (term_of(Some(&entry.log_id)), index), &command)?;
             if let (Some(to), Ok(_)) = (command.change.switches_to(), &outcome) {
                 // Stop if the new state format is unsupported. Skipping the entry would make this
                 // replica diverge.
-                model::readable(to, format_max).map_err(|newer| Broken(newer.to_string()))?;
+                model::check_format_supported(to, format_max)
+                    .map_err(|newer| StateReadError(newer.to_string()))?;
             }
-            let changed = effects.is_made && !effects.changes.is_empty();
+            let changed = effects.is_applied && !effects.changes.is_empty();
             if leaves.is_empty() {
                 leaves = effects.leaves;
             } else {
@@ -157,18 +166,25 @@ pub(crate) fn decide(
             }
             records.extend(effects.changes);
             applied.push(changed.then_some(command.change));
-            replies.push(Reply(Some(outcome), effects.recorded));
+            replies.push(ApplyResult(Some(outcome), effects.recorded));
         }
         let head = if leaves.is_empty() { None } else { model::view::audit_head(&records)? };
         let leaves = head.map(|head| (head, leaves));
-        Ok(Decided { changes: records.into_changes(), note, leaves, applied, replies, bytes })
+        Ok(BatchEffects {
+            changes: records.into_changes(),
+            meta: state_meta,
+            leaves,
+            applied,
+            replies,
+            bytes,
+        })
     })
 }
 
 /// A guard that raises a fatal error if applying entries panics, so that the node stops serving.
-struct Tripwire<'a>(&'a Store, bool);
+struct PanicGuard<'a>(&'a StateStore, bool);
 
-impl Drop for Tripwire<'_> {
+impl Drop for PanicGuard<'_> {
     fn drop(&mut self) {
         if !self.1 && std::thread::panicking() {
             self.0.fatal().raise("applying the log panicked");
@@ -178,11 +194,11 @@ impl Drop for Tripwire<'_> {
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotData = SnapshotFile;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Membership)> {
-        let note = self.store.note();
-        Ok((note.applied, note.membership))
+        let state_meta = self.store.meta();
+        Ok((state_meta.applied, state_meta.membership))
     }
 
     async fn apply<Strm>(&mut self, mut entries: Strm) -> io::Result<()>
@@ -190,7 +206,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         let store = Arc::clone(&self.store);
-        let mut tripwire = Tripwire(&store, false);
+        let mut guard = PanicGuard(&store, false);
         let mut batch = Vec::new();
         let applied = async {
             while let Some(entry) = entries.next().await {
@@ -202,25 +218,25 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             self.apply_batch(batch).await
         };
         let applied: io::Result<()> = applied.await;
-        tripwire.1 = true;
+        guard.1 = true;
         applied.inspect_err(|error| {
             store.fatal().raise(format!("cannot apply the log: {error}"));
         })
     }
 
-    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<Builder> {
+    async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         let newest = self.snapshots.newest().map(|file| file.index());
-        if !force && newest == Some(self.store.note().index()) {
+        if !force && newest == Some(self.store.meta().index()) {
             return None;
         }
-        if !force && !self.budget.fits(size_estimate(&self.store.note())) {
+        if !force && !self.budget.fits(size_estimate(&self.store.meta())) {
             tracing::warn!("skipping a snapshot: not enough disk space");
             return None;
         }
         Some(self.builder())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
         self.builder()
     }
 
@@ -230,23 +246,26 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         file: SnapshotFile,
     ) -> io::Result<()> {
         let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
-        let (meta, most) = (meta.clone(), self.format_max);
+        let (meta, format_max) = (meta.clone(), self.format_max);
         let installed =
-            in_background(move || install(&store, &snapshots, &meta, &file, most)).await;
-        self.weight.snapshot_taken(self.weight.applied());
+            run_blocking(move || install(&store, &snapshots, &meta, &file, format_max)).await;
+        self.log_size.snapshot_taken(self.log_size.applied());
         self.subscribers.replaced();
         installed.inspect_err(|error| {
             self.store.fatal().raise(format!("cannot install a snapshot: {error}"));
         })
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<Built>> {
-        Ok(self.snapshots.newest().map(|file| Built { meta: file.meta.clone(), snapshot: file }))
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
+        Ok(self
+            .snapshots
+            .newest()
+            .map(|file| RaftSnapshot { meta: file.meta.clone(), snapshot: file }))
     }
 }
 
 fn install(
-    store: &Store,
+    store: &StateStore,
     snapshots: &SnapshotDirectory,
     meta: &SnapshotMeta,
     file: &SnapshotFile,
@@ -259,8 +278,8 @@ fn install(
     if kept.meta != *meta {
         return Err(io::Error::other("the snapshot does not match the sender's metadata"));
     }
-    let loaded = store.generations().over(&kept)?;
-    View::of(&loaded).check_format(format_max).map_err(io::Error::other)?;
+    let loaded = store.generations().create_from_snapshot(&kept)?;
+    View::new(&loaded).check_format(format_max).map_err(io::Error::other)?;
     store.replace(loaded)?;
     snapshots.set_base(store.base());
     SNAPSHOT_INSTALLS.inc();

@@ -7,23 +7,23 @@ use std::ops::Bound;
 use model::Record;
 
 /// The approximate memory overhead of a map entry, excluding its key and value.
-const OVERHEAD: usize = 96;
+const ENTRY_OVERHEAD_BYTES: usize = 96;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Recent {
+pub(super) struct Memtable {
     records: BTreeMap<Vec<u8>, Vec<u8>>,
     /// Tombstones: the deleted keys, whether or not an on-disk layer contains them.
     removed: BTreeSet<Vec<u8>>,
     bytes: usize,
 }
 
-impl Recent {
+impl Memtable {
     pub(super) fn get(&self, name: &[u8]) -> Option<&Vec<u8>> {
         self.records.get(name)
     }
 
     pub(super) fn set(&mut self, name: Vec<u8>, value: Option<Vec<u8>>) {
-        let size = |value: &Vec<u8>| value.len() + OVERHEAD;
+        let size = |value: &Vec<u8>| value.len() + ENTRY_OVERHEAD_BYTES;
         match value {
             Some(value) => {
                 self.removed.remove(&name);
@@ -36,14 +36,14 @@ impl Recent {
                 if let Some(before) = self.records.remove(&name) {
                     self.bytes -= name.len() + size(&before);
                 }
-                self.bytes += name.len() + OVERHEAD;
+                self.bytes += name.len() + ENTRY_OVERHEAD_BYTES;
                 self.removed.insert(name);
             }
         }
     }
 
     /// The records from `start` on, in order.
-    pub(super) fn from<'a>(&'a self, start: &[u8]) -> impl Iterator<Item = Record> + use<'a> {
+    pub(super) fn iter_from<'a>(&'a self, start: &[u8]) -> impl Iterator<Item = Record> + use<'a> {
         let found = self.records.range::<[u8], _>((Bound::Included(start), Bound::Unbounded));
         found.map(|(name, value)| (name.clone(), value.clone()))
     }
@@ -57,7 +57,7 @@ impl Recent {
     }
 
     /// Iterates over all written and deleted keys.
-    pub(super) fn names(&self) -> impl Iterator<Item = &Vec<u8>> {
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Vec<u8>> {
         self.records.keys().chain(&self.removed)
     }
 

@@ -1,13 +1,13 @@
 //! Merges several sorted sources of records into one sorted sequence.
 
-use model::{Broken, Record};
+use model::{Record, StateReadError};
 
-pub(super) type Sources<'a> = Vec<Box<dyn Iterator<Item = Result<Record, Broken>> + 'a>>;
+pub(super) type Sources<'a> = Vec<Box<dyn Iterator<Item = Result<Record, StateReadError>> + 'a>>;
 
 /// Merges the sources in key order. Each must be sorted, and no key may occur in more than one.
 pub(super) fn merged(
     sources: Sources<'_>,
-) -> impl Iterator<Item = Result<Record, Broken>> + use<'_> {
+) -> impl Iterator<Item = Result<Record, StateReadError>> + use<'_> {
     let mut sources: Vec<_> = sources.into_iter().map(Iterator::peekable).collect();
     std::iter::from_fn(move || {
         let mut first: Option<(usize, &[u8])> = None;

@@ -24,14 +24,14 @@ mod snapshot_builder;
 mod store;
 mod view;
 
-pub(crate) use generation::{Generations, Unopened};
-pub(crate) use log_size::LogWeight;
-pub(crate) use machine::{StateMachine, decide};
-pub(crate) use open_generation::Loaded;
+pub(crate) use generation::{GenerationError, Generations};
+pub(crate) use log_size::LogSize;
+pub(crate) use machine::{StateMachine, evaluate_batch};
+pub(crate) use open_generation::OpenGeneration;
 pub(crate) use overlay::Overlay;
 #[cfg(test)]
 pub(crate) use snapshot_builder::build;
-pub use store::State;
-pub(crate) use store::Store;
-pub(crate) use view::Unreadable;
+pub use store::StateReader;
+pub(crate) use store::StateStore;
+pub(crate) use view::FormatCheckError;
 pub use view::View;

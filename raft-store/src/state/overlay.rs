@@ -8,22 +8,22 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::HashMap;
 
-use model::{Broken, Changes, Record, Records, scan_over};
+use model::{Changes, Record, Records, StateReadError, scan_over};
 
 #[derive(Debug)]
 pub(crate) struct Overlay<'a, R> {
     below: &'a R,
     changes: Cow<'a, Changes>,
-    known: RefCell<HashMap<Vec<u8>, Option<Vec<u8>>>>,
-    scanned: RefCell<HashMap<Place, Scanned>>,
+    get_cache: RefCell<HashMap<Vec<u8>, Option<Vec<u8>>>>,
+    scan_cache: RefCell<HashMap<ScanKey, CachedScan>>,
 }
 
 /// The prefix of a scan, and the key it starts after.
-type Place = (Vec<u8>, Option<Vec<u8>>);
+type ScanKey = (Vec<u8>, Option<Vec<u8>>);
 
 /// A cached scan result and the limit it was read with.
 #[derive(Debug)]
-struct Scanned {
+struct CachedScan {
     limit: usize,
     found: Vec<Record>,
 }
@@ -34,12 +34,12 @@ impl<'a, R: Records> Overlay<'a, R> {
     }
 
     /// Creates a view of `below` with existing `changes` applied on top.
-    pub(crate) fn over(below: &'a R, changes: &'a Changes) -> Self {
+    pub(crate) fn with_changes(below: &'a R, changes: &'a Changes) -> Self {
         Self::with(below, Cow::Borrowed(changes))
     }
 
     fn with(below: &'a R, changes: Cow<'a, Changes>) -> Self {
-        Self { below, changes, known: RefCell::default(), scanned: RefCell::default() }
+        Self { below, changes, get_cache: RefCell::default(), scan_cache: RefCell::default() }
     }
 
     pub(super) fn extend(&mut self, changes: Changes) {
@@ -55,34 +55,34 @@ impl<'a, R: Records> Overlay<'a, R> {
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<Record>, Broken> {
-        let place = (prefix.to_vec(), after.map(<[u8]>::to_vec));
-        let mut scanned = self.scanned.borrow_mut();
-        let enough = |seen: &&Scanned| limit <= seen.limit || seen.found.len() < seen.limit;
-        if let Some(seen) = scanned.get(&place).filter(enough) {
+    ) -> Result<Vec<Record>, StateReadError> {
+        let scan_key = (prefix.to_vec(), after.map(<[u8]>::to_vec));
+        let mut scanned = self.scan_cache.borrow_mut();
+        let enough = |seen: &&CachedScan| limit <= seen.limit || seen.found.len() < seen.limit;
+        if let Some(seen) = scanned.get(&scan_key).filter(enough) {
             return Ok(seen.found.iter().take(limit).cloned().collect());
         }
         // Read ahead: when log entries delete the records they scan, each following entry has to
         // scan further.
         let further =
-            scanned.get(&place).map_or(limit, |seen| limit.max(seen.limit.saturating_mul(2)));
+            scanned.get(&scan_key).map_or(limit, |seen| limit.max(seen.limit.saturating_mul(2)));
         let found = self.below.scan(prefix, after, further)?;
-        let asked = found.iter().take(limit).cloned().collect();
-        scanned.insert(place, Scanned { limit: further, found });
-        Ok(asked)
+        let requested = found.iter().take(limit).cloned().collect();
+        scanned.insert(scan_key, CachedScan { limit: further, found });
+        Ok(requested)
     }
 }
 
 impl<R: Records> Records for Overlay<'_, R> {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
         if let Some(change) = self.changes.get(key) {
             return Ok(change.clone());
         }
-        if let Some(known) = self.known.borrow().get(key) {
+        if let Some(known) = self.get_cache.borrow().get(key) {
             return Ok(known.clone());
         }
         let value = self.below.get(key)?;
-        self.known.borrow_mut().insert(key.to_vec(), value.clone());
+        self.get_cache.borrow_mut().insert(key.to_vec(), value.clone());
         Ok(value)
     }
 
@@ -91,7 +91,7 @@ impl<R: Records> Records for Overlay<'_, R> {
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<Record>, Broken> {
+    ) -> Result<Vec<Record>, StateReadError> {
         scan_over(&self.changes, prefix, after, limit, |limit| {
             self.scan_below(prefix, after, limit)
         })

@@ -7,12 +7,12 @@ thread_local! {
     static READING: Cell<usize> = const { Cell::new(0) };
 }
 
-pub(super) struct ReadCheck {
+pub(super) struct ReentrancyGuard {
     /// The address of another store that this thread was already reading, restored on drop.
     before: usize,
 }
 
-impl ReadCheck {
+impl ReentrancyGuard {
     /// Marks `store` as being read until the result is dropped.
     pub(super) fn begin<T>(store: &T) -> Option<Self> {
         if !cfg!(debug_assertions) {
@@ -25,7 +25,7 @@ impl ReadCheck {
     }
 }
 
-impl Drop for ReadCheck {
+impl Drop for ReentrancyGuard {
     fn drop(&mut self) {
         READING.set(self.before);
     }

@@ -11,18 +11,18 @@
 
 use std::io;
 
-use model::Broken;
+use model::StateReadError;
 
-use crate::snapshots::{Place, records};
-use crate::state::filter::Filter;
-use crate::state::memtable::Recent;
+use crate::snapshots::{ChunkLocation, records};
+use crate::state::filter::BloomFilter;
+use crate::state::memtable::Memtable;
 use crate::storage::codec::{decode, encode};
-use crate::storage::corruption::Damage;
-use crate::storage::files::damaged;
-use crate::storage::state_meta::NOTE_KEY;
+use crate::storage::corruption::Corruption;
+use crate::storage::files::corruption_error;
+use crate::storage::state_meta::META_KEY;
 
-const RUN: [u8; 2] = [0, 2];
-const LAST: [u8; 2] = [0, 3];
+const RUN_PREFIX: [u8; 2] = [0, 2];
+const LAST_RUN_KEY: [u8; 2] = [0, 3];
 const REMOVED: u8 = 0;
 const RECORDS: u8 = 1;
 
@@ -30,14 +30,14 @@ const RECORDS: u8 = 1;
 /// to 16 values and must stay below 128 KiB, or sled moves it to a file that it never syncs.
 const PART_BYTES: usize = 4000;
 /// The number of values per sled write batch. A sorted run is complete only after its last batch.
-const PARTS: usize = 64;
+const PARTS_PER_BATCH: usize = 64;
 
 /// The in-memory index of a sorted run: chunk locations, Bloom filter and record count.
 #[derive(Debug)]
-pub(super) struct Contents {
+pub(super) struct RunIndex {
     /// One index entry per chunk of the run. The `offset` fields are unused.
-    pub(super) places: Vec<Place>,
-    pub(super) filter: Filter,
+    pub(super) chunks: Vec<ChunkLocation>,
+    pub(super) filter: BloomFilter,
     pub(super) records: u64,
 }
 
@@ -46,44 +46,46 @@ pub(super) struct Contents {
 pub(super) fn write(
     tree: &sled::Db,
     number: u32,
-    recent: &Recent,
-    sealed_note: Vec<u8>,
-) -> Result<Contents, Broken> {
-    let mut filling = Filling::of(tree, number);
-    let names: Vec<_> = recent.removed().collect();
-    for (part, names) in (0..).zip(cut(&names, |name| name.len())) {
-        filling.insert(REMOVED, part, encode(&names))?;
+    memtable: &Memtable,
+    sealed_meta: Vec<u8>,
+) -> Result<RunIndex, StateReadError> {
+    let mut writer = RunWriter::new(tree, number);
+    let names: Vec<_> = memtable.removed().collect();
+    for (part, names) in (0..).zip(split_into_parts(&names, |name| name.len())) {
+        writer.insert(REMOVED, part, encode(&names))?;
     }
-    let mut chunks = Contents::new(recent.records().len());
-    let records: Vec<_> = recent.records().iter().collect();
-    for (part, chunk) in (0..).zip(cut(&records, |(name, value)| name.len() + value.len())) {
+    let mut chunks = RunIndex::new(memtable.records().len());
+    let records: Vec<_> = memtable.records().iter().collect();
+    for (part, chunk) in
+        (0..).zip(split_into_parts(&records, |(name, value)| name.len() + value.len()))
+    {
         let body = encode(&chunk);
         chunks.add(chunk.iter().map(|(name, _)| name.as_slice()), body.len());
-        filling.insert(RECORDS, part, body)?;
+        writer.insert(RECORDS, part, body)?;
     }
-    let mut batch = filling.batch;
-    for single in singles(tree) {
+    let mut batch = writer.batch;
+    for single in legacy_records(tree) {
         batch.remove(single.map_err(|error| broken(&error))?.0);
     }
-    batch.insert(&LAST, &number.to_be_bytes());
-    batch.insert(&NOTE_KEY, sealed_note);
+    batch.insert(&LAST_RUN_KEY, &number.to_be_bytes());
+    batch.insert(&META_KEY, sealed_meta);
     tree.apply_batch(batch).map_err(|error| broken(&error))?;
     Ok(chunks)
 }
 
 /// Returns the number of the last completely written sorted run, or 0 if there is none.
-pub(super) fn last(tree: &sled::Tree) -> Result<u32, Damage> {
-    let number = tree.get(LAST).map_err(|error| Damage::of_sled(&error))?;
+pub(super) fn last(tree: &sled::Tree) -> Result<u32, Corruption> {
+    let number = tree.get(LAST_RUN_KEY).map_err(|error| Corruption::from_sled(&error))?;
     let Some(number) = number else { return Ok(0) };
-    let wrong = |_| Damage::new("the number of the last sorted run is damaged");
+    let wrong = |_| Corruption::new("the number of the last sorted run is damaged");
     let number = number.as_ref().try_into().map_err(wrong)?;
     Ok(u32::from_be_bytes(number))
 }
 
 /// Deletes any partial sorted run left by a crash during a flush.
 pub(super) fn remove_after(tree: &sled::Tree, last: u32) -> Result<(), sled::Error> {
-    let first = [&RUN[..], &last.saturating_add(1).to_be_bytes()].concat();
-    for part in tree.range(first.as_slice()..&LAST) {
+    let first = [&RUN_PREFIX[..], &last.saturating_add(1).to_be_bytes()].concat();
+    for part in tree.range(first.as_slice()..&LAST_RUN_KEY) {
         tree.remove(part?.0)?;
     }
     Ok(())
@@ -94,14 +96,14 @@ pub(super) fn remove_after(tree: &sled::Tree, last: u32) -> Result<(), sled::Err
 pub(super) fn read(
     tree: &sled::Db,
     number: u32,
-    mut each: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Damage>,
-) -> Result<Contents, Damage> {
+    mut each: impl FnMut(&[u8], Option<&[u8]>) -> Result<(), Corruption>,
+) -> Result<RunIndex, Corruption> {
     for part in parts(tree, number, REMOVED) {
         let names: Vec<Vec<u8>> = decode(&part?)?;
         names.iter().try_for_each(|name| each(name, None))?;
     }
     let bodies = parts(tree, number, RECORDS).collect::<Result<Vec<_>, _>>()?;
-    let mut chunks = Contents::new(bodies.iter().map(|body| records(body).count()).sum());
+    let mut chunks = RunIndex::new(bodies.iter().map(|body| records(body).count()).sum());
     for body in bodies {
         let mut names = Vec::new();
         for found in records(&body) {
@@ -118,16 +120,16 @@ fn parts(
     tree: &sled::Tree,
     number: u32,
     kind: u8,
-) -> impl Iterator<Item = Result<sled::IVec, Damage>> + use<> {
-    let prefix = [&RUN[..], &number.to_be_bytes(), &[kind]].concat();
+) -> impl Iterator<Item = Result<sled::IVec, Corruption>> + use<> {
+    let prefix = [&RUN_PREFIX[..], &number.to_be_bytes(), &[kind]].concat();
     let parts = tree.scan_prefix(prefix).enumerate();
     parts.map(move |(place, part)| {
-        let (found, body) = part.map_err(|error| Damage::of_sled(&error))?;
+        let (found, body) = part.map_err(|error| Corruption::from_sled(&error))?;
         let place = u32::try_from(place)?;
         if *found == *key(number, kind, place) {
             Ok(body)
         } else {
-            Err(Damage::new("a chunk of a sorted run is missing"))
+            Err(Corruption::new("a chunk of a sorted run is missing"))
         }
     })
 }
@@ -137,42 +139,44 @@ fn parts(
 pub(super) fn copy(
     (tree, number): (&sled::Db, u32),
     (target, as_number): (&sled::Db, u32),
-    mut each: impl FnMut(&[u8]) -> Result<(), Broken>,
-) -> Result<(), Broken> {
-    let unreadable = |error: io::Error| Broken(error.to_string());
-    let mut filling = Filling::of(target, as_number);
+    mut each: impl FnMut(&[u8]) -> Result<(), StateReadError>,
+) -> Result<(), StateReadError> {
+    let unreadable = |error: io::Error| StateReadError(error.to_string());
+    let mut writer = RunWriter::new(target, as_number);
     for kind in [REMOVED, RECORDS] {
         for (part, body) in (0..).zip(parts(tree, number, kind)) {
-            let body = body.map_err(|damage| Broken(damage.to_string()))?;
+            let body = body.map_err(|damage| StateReadError(damage.to_string()))?;
             if kind == REMOVED {
                 let names: Vec<Vec<u8>> = decode(&body).map_err(unreadable)?;
                 names.iter().try_for_each(|name| each(name))?;
             } else {
                 records(&body).try_for_each(|found| each(found.map_err(unreadable)?.0))?;
             }
-            filling.insert(kind, part, body)?;
+            writer.insert(kind, part, body)?;
         }
     }
-    target.apply_batch(filling.batch).map_err(|error| broken(&error))
+    target.apply_batch(writer.batch).map_err(|error| broken(&error))
 }
 
 pub(super) fn read_chunk(tree: &sled::Tree, number: u32, part: usize) -> io::Result<Vec<u8>> {
     let part = u32::try_from(part).map_err(io::Error::other)?;
     let body = tree.get(key(number, RECORDS, part)).map_err(io::Error::other)?;
-    Ok(body.ok_or_else(|| damaged("a chunk is missing"))?.to_vec())
+    Ok(body.ok_or_else(|| corruption_error("a chunk is missing"))?.to_vec())
 }
 
 /// Iterates over records and tombstones stored one per sled key, as releases with state formats 1
 /// and 2 wrote them. The first flush replaces them with a sorted run.
-pub(super) fn singles(tree: &sled::Tree) -> impl Iterator<Item = sled::Result<Single>> + use<> {
+pub(super) fn legacy_records(
+    tree: &sled::Tree,
+) -> impl Iterator<Item = sled::Result<LegacyRecord>> + use<> {
     let marks = tree.scan_prefix([0, 1]);
     marks.chain(tree.range([1_u8].as_slice()..))
 }
 
-pub(super) type Single = (sled::IVec, sled::IVec);
+pub(super) type LegacyRecord = (sled::IVec, sled::IVec);
 
 /// Splits `items` into consecutive slices of at most `PART_BYTES`, with at least one item each.
-fn cut<T>(items: &[T], size: impl Fn(&T) -> usize) -> impl Iterator<Item = &[T]> {
+fn split_into_parts<T>(items: &[T], size: impl Fn(&T) -> usize) -> impl Iterator<Item = &[T]> {
     let mut rest = items;
     std::iter::from_fn(move || {
         let mut bytes = 0;
@@ -188,11 +192,11 @@ fn cut<T>(items: &[T], size: impl Fn(&T) -> usize) -> impl Iterator<Item = &[T]>
 }
 
 fn key(number: u32, kind: u8, part: u32) -> Vec<u8> {
-    [&RUN[..], &number.to_be_bytes(), &[kind], &part.to_be_bytes()].concat()
+    [&RUN_PREFIX[..], &number.to_be_bytes(), &[kind], &part.to_be_bytes()].concat()
 }
 
 /// Writes the chunks of a sorted run to sled in batches.
-struct Filling<'a> {
+struct RunWriter<'a> {
     tree: &'a sled::Db,
     number: u32,
     /// The chunks not yet submitted to sled.
@@ -200,40 +204,45 @@ struct Filling<'a> {
     parts: usize,
 }
 
-impl<'a> Filling<'a> {
-    fn of(tree: &'a sled::Db, number: u32) -> Self {
+impl<'a> RunWriter<'a> {
+    fn new(tree: &'a sled::Db, number: u32) -> Self {
         Self { tree, number, batch: sled::Batch::default(), parts: 0 }
     }
 
-    fn insert(&mut self, kind: u8, part: u32, body: impl Into<sled::IVec>) -> Result<(), Broken> {
+    fn insert(
+        &mut self,
+        kind: u8,
+        part: u32,
+        body: impl Into<sled::IVec>,
+    ) -> Result<(), StateReadError> {
         self.batch.insert(key(self.number, kind, part), body);
         self.parts += 1;
-        if !self.parts.is_multiple_of(PARTS) {
+        if !self.parts.is_multiple_of(PARTS_PER_BATCH) {
             return Ok(());
         }
         self.tree.apply_batch(std::mem::take(&mut self.batch)).map_err(|error| broken(&error))
     }
 }
 
-impl Contents {
+impl RunIndex {
     fn new(records: usize) -> Self {
-        Self { places: Vec::new(), filter: Filter::new(records), records: 0 }
+        Self { chunks: Vec::new(), filter: BloomFilter::new(records), records: 0 }
     }
 
     fn add<'a>(&mut self, names: impl Iterator<Item = &'a [u8]>, length: usize) {
         let mut names = names.inspect(|name| self.filter.add(name)).peekable();
         let Some(first) = names.peek().map(|name| Box::from(*name)) else { return };
-        let place = Place {
+        let place = ChunkLocation {
             first,
-            offset: self.places.len() as u64,
+            offset: self.chunks.len() as u64,
             length: u32::try_from(length).unwrap_or(u32::MAX),
             ordinal: self.records,
         };
         self.records += names.count() as u64;
-        self.places.push(place);
+        self.chunks.push(place);
     }
 }
 
-fn broken(error: &sled::Error) -> Broken {
-    Broken(format!("sled: {error}"))
+fn broken(error: &sled::Error) -> StateReadError {
+    StateReadError(format!("sled: {error}"))
 }

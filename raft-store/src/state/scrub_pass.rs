@@ -5,36 +5,36 @@
 //! files for the whole scan, which takes a day. The scan restarts when the state moves to a new
 //! snapshot, because building one verifies every record.
 
-use model::{Broken, Records};
+use model::{Records, StateReadError};
 
 use crate::state::view::View;
-use crate::storage::digest::SetKey;
-use crate::storage::state_meta::Note;
+use crate::storage::digest::DigestKey;
+use crate::storage::state_meta::StateMeta;
 
 #[derive(Debug)]
-pub(super) struct Pass {
+pub(super) struct ScrubPass {
     pub(super) generation: u64,
     /// The last key that was read.
     read_upto: Option<Vec<u8>>,
-    sums: Note,
+    totals: StateMeta,
 }
 
-impl Pass {
+impl ScrubPass {
     pub(super) fn begin(generation: u64) -> Self {
-        Self { generation, read_upto: None, sums: Note::default() }
+        Self { generation, read_upto: None, totals: StateMeta::default() }
     }
 
     /// Updates the scan's digest if the changed record has already been scanned. Called for every
     /// write, under the store's lock.
-    pub(super) fn changed(
+    pub(super) fn record_change(
         &mut self,
-        key: &SetKey,
+        key: &DigestKey,
         name: &[u8],
         before: Option<&[u8]>,
         after: Option<&[u8]>,
     ) {
         if self.read_upto.as_deref().is_some_and(|upto| name <= upto) {
-            self.sums.count(key, name, before, after);
+            self.totals.update_totals(key, name, before, after);
         }
     }
 
@@ -42,20 +42,20 @@ impl Pass {
     pub(super) fn read(
         &mut self,
         view: &View<'_>,
-        key: &SetKey,
+        key: &DigestKey,
         records: usize,
-    ) -> Result<bool, Broken> {
+    ) -> Result<bool, StateReadError> {
         let found = view.scan(&[], self.read_upto.as_deref(), records)?;
         for (name, value) in &found {
-            self.sums.count(key, name, None, Some(value));
+            self.totals.update_totals(key, name, None, Some(value));
         }
-        let rest = found.len() < records;
+        let is_complete = found.len() < records;
         self.read_upto =
             found.into_iter().next_back().map(|(name, _)| name).or(self.read_upto.take());
-        Ok(rest)
+        Ok(is_complete)
     }
 
-    pub(super) fn sums_to(&self, note: &Note) -> bool {
-        self.sums.sums_to(note)
+    pub(super) fn has_same_totals(&self, state_meta: &StateMeta) -> bool {
+        self.totals.has_same_totals(state_meta)
     }
 }

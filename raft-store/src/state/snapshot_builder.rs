@@ -9,69 +9,69 @@ use openraft::RaftSnapshotBuilder;
 
 use crate::metrics::{SNAPSHOT_BUILD_SECONDS, SNAPSHOT_BUILDS, SNAPSHOT_GIVEN_UP};
 use crate::snapshots::{
-    Built, CHUNK_RECORDS, Chunk, SnapshotDirectory, SnapshotFile, SnapshotWriter,
+    CHUNK_RECORDS, Chunk, RaftSnapshot, SnapshotDirectory, SnapshotFile, SnapshotWriter,
 };
-use crate::state::freeze::Frozen;
-use crate::state::log_size::LogWeight;
-use crate::state::store::Store;
-use crate::storage::files::damaged;
-use crate::storage::files::in_background;
+use crate::state::freeze::FrozenState;
+use crate::state::log_size::LogSize;
+use crate::state::store::StateStore;
+use crate::storage::files::corruption_error;
+use crate::storage::files::run_blocking;
 use crate::types::{SnapshotMeta, TypeConfig};
 
-pub(crate) struct Builder {
-    store: Arc<Store>,
+pub(crate) struct SnapshotBuilder {
+    store: Arc<StateStore>,
     snapshots: Arc<SnapshotDirectory>,
-    weight: Arc<LogWeight>,
+    log_size: Arc<LogSize>,
 }
 
-impl Builder {
+impl SnapshotBuilder {
     pub(crate) fn new(
-        store: Arc<Store>,
+        store: Arc<StateStore>,
         snapshots: Arc<SnapshotDirectory>,
-        weight: Arc<LogWeight>,
+        weight: Arc<LogSize>,
     ) -> Self {
-        Self { store, snapshots, weight }
+        Self { store, snapshots, log_size: weight }
     }
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Builder {
+impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
     type SnapshotData = SnapshotFile;
 
-    async fn build_snapshot(&mut self) -> io::Result<Built> {
+    async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {
         let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
         // Read the log size before taking the view, so that entries applied in between count
         // towards the next snapshot.
-        let applied = self.weight.applied();
-        let built = in_background(move || build(&store, &snapshots, &store.freeze()?)).await;
+        let applied = self.log_size.applied();
+        let built = run_blocking(move || build(&store, &snapshots, &store.freeze()?)).await;
         let file = match built {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
                 tracing::error!(%error, "a snapshot build was aborted: the disk is full");
                 SNAPSHOT_GIVEN_UP.inc();
-                return Ok(nothing());
+                return Ok(empty_snapshot());
             }
             Err(error) => {
                 self.store.fatal().raise(format!("a snapshot can not be built: {error}"));
                 return Err(error);
             }
         };
-        self.weight.snapshot_taken(applied);
+        self.log_size.snapshot_taken(applied);
         // Flush the state, because the log may now be purged up to this snapshot. The flush also
         // durably records the snapshot as the state's new base.
         self.store.flush().await?;
         let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
-        let standing = in_background(move || {
+        let base_updated = run_blocking(move || {
             snapshots.set_base(store.base());
             Ok(())
         });
-        standing.await?;
-        Ok(Built { meta: file.meta.clone(), snapshot: file })
+        base_updated.await?;
+        Ok(RaftSnapshot { meta: file.meta.clone(), snapshot: file })
     }
 }
 
 /// Returns an empty placeholder for an abandoned build. openraft reads only its metadata and sees
 /// no progress, whereas an error would stop Raft.
-fn nothing() -> Built {
+fn empty_snapshot() -> RaftSnapshot {
     let meta = SnapshotMeta::default();
     let file = SnapshotFile {
         path: PathBuf::new(),
@@ -79,13 +79,13 @@ fn nothing() -> Built {
         bytes: 0,
         contents: Arc::default(),
     };
-    Built { meta, snapshot: file }
+    RaftSnapshot { meta, snapshot: file }
 }
 
 pub(crate) fn build(
-    store: &Store,
+    store: &StateStore,
     snapshots: &SnapshotDirectory,
-    frozen: &Frozen,
+    frozen: &FrozenState,
 ) -> io::Result<SnapshotFile> {
     let temporary = snapshots.temporary_path();
     write(store, snapshots, frozen, &temporary).inspect_err(|_| {
@@ -95,15 +95,15 @@ pub(crate) fn build(
 }
 
 fn write(
-    store: &Store,
+    store: &StateStore,
     snapshots: &SnapshotDirectory,
-    frozen: &Frozen,
+    frozen: &FrozenState,
     temporary: &Path,
 ) -> io::Result<SnapshotFile> {
     let started = Instant::now();
     let meta = SnapshotMeta {
-        last_log_id: frozen.note.applied,
-        last_membership: frozen.note.membership.clone(),
+        last_log_id: frozen.meta.applied,
+        last_membership: frozen.meta.membership.clone(),
     };
     let mut writer =
         SnapshotWriter::create(snapshots.disk(), temporary, snapshots.origin(), &meta)?;
@@ -122,16 +122,16 @@ fn write(
         }
         writer.records(&chunk)?;
     }
-    if !writer.sums().sums_to(&frozen.note) {
+    if !writer.totals().has_same_totals(&frozen.meta) {
         let what = "its records do not match its digest any more";
-        store.condemn(what);
-        return Err(damaged(what));
+        store.mark_corrupt(what);
+        return Err(corruption_error(what));
     }
     writer.finish()?;
     let file = snapshots.add(&snapshots.verify(temporary)?)?;
     store.rebase(frozen, &file)?;
     SNAPSHOT_BUILDS.inc();
     SNAPSHOT_BUILD_SECONDS.record(started.elapsed());
-    tracing::info!(index = file.index(), records = frozen.note.records, "a snapshot was built");
+    tracing::info!(index = file.index(), records = frozen.meta.records, "a snapshot was built");
     Ok(file)
 }

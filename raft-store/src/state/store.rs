@@ -10,27 +10,27 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::thread::JoinHandle;
 
-use model::{Broken, Changes};
+use model::{Changes, StateReadError};
 use tokio::sync::oneshot;
 
-use crate::fatal::Fatal;
-use crate::leaves::{LeafStore, is_full};
-use crate::state::flusher::{self, Request};
-use crate::state::freeze::Frozen;
+use crate::fatal::FatalSignal;
+use crate::leaves::{LeafStore, is_disk_full};
+use crate::state::flusher::{self, FlushRequest};
+use crate::state::freeze::FrozenState;
 use crate::state::generation::Generations;
 use crate::state::layer::Layer;
-use crate::state::open_generation::Loaded;
-use crate::state::read_check::ReadCheck;
+use crate::state::open_generation::OpenGeneration;
+use crate::state::read_check::ReentrancyGuard;
 use crate::state::run;
-use crate::state::scrub_pass::Pass;
+use crate::state::scrub_pass::ScrubPass;
 use crate::state::view::View;
-use crate::storage::corruption::Damage;
+use crate::storage::corruption::Corruption;
 use crate::storage::files::unix_seconds;
-use crate::storage::state_meta::{NOTE_KEY, Note};
+use crate::storage::state_meta::{META_KEY, StateMeta};
 use crate::types::term_of;
 
 /// The memtable is flushed when it reaches this size, which bounds the log replay after a crash.
-const RECENT_BYTES: usize = 24 << 20;
+const MEMTABLE_BYTES_MAX: usize = 24 << 20;
 
 /// The state is also flushed after this many bytes of audit leaves, because cryptographic
 /// operations grow the log but hardly fill the memtable.
@@ -43,59 +43,59 @@ const RUNS_MAX: usize = 16;
 
 /// Read access to a replica's records, without the rest of the replica.
 #[derive(Clone, Debug)]
-pub struct State(pub(crate) Arc<Store>);
+pub struct StateReader(pub(crate) Arc<StateStore>);
 
-impl State {
+impl StateReader {
     /// Runs the closure on a consistent view of the records, like
     /// [`Replica::read`](crate::Replica::read).
-    pub fn read<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> T {
-        self.0.read(look)
+    pub fn read<T>(&self, read_fn: impl FnOnce(&View<'_>) -> T) -> T {
+        self.0.read(read_fn)
     }
 }
 
 #[derive(Debug)]
-pub(crate) struct Store {
+pub(crate) struct StateStore {
     generations: Generations,
-    inner: RwLock<Inner>,
+    inner: RwLock<StoreInner>,
     leaves: LeafStore,
     /// The last applied log index whose effects would survive a power loss.
     durable: AtomicU64,
     /// The sled directory number stored in the `CURRENT` file. Flushes and directory switches take
     /// this lock, always before `inner`.
-    named: Mutex<u64>,
-    fatal: Fatal,
+    durable_generation: Mutex<u64>,
+    fatal: FatalSignal,
     /// The progress of the background corruption scan. Lock order: after `inner`.
-    pass: Mutex<Option<Pass>>,
+    pass: Mutex<Option<ScrubPass>>,
     /// The Unix time in seconds of the last completed scrub, or 0 if there was none.
     scrubbed: AtomicU64,
-    flusher: Mutex<Option<(Sender<Request>, JoinHandle<()>)>>,
+    flusher: Mutex<Option<(Sender<FlushRequest>, JoinHandle<()>)>>,
 }
 
 #[derive(Debug)]
-struct Inner {
-    loaded: Loaded,
+struct StoreInner {
+    loaded: OpenGeneration,
     /// The keys written while the state is being moved to a new base snapshot. `None` at other
     /// times.
-    watched: Option<BTreeSet<Vec<u8>>>,
+    changed_keys: Option<BTreeSet<Vec<u8>>>,
 }
 
-impl Store {
+impl StateStore {
     /// Creates the store and starts its flusher thread. `loaded` must already be synced to disk.
     pub(crate) fn new(
         generations: Generations,
-        loaded: Loaded,
+        loaded: OpenGeneration,
         leaves: LeafStore,
-        fatal: Fatal,
+        fatal: FatalSignal,
     ) -> io::Result<Arc<Self>> {
-        let durable = AtomicU64::new(loaded.note.index());
-        let named = Mutex::new(loaded.number);
-        let inner = RwLock::new(Inner { loaded, watched: None });
+        let durable = AtomicU64::new(loaded.meta.index());
+        let durable_generation = Mutex::new(loaded.number);
+        let inner = RwLock::new(StoreInner { loaded, changed_keys: None });
         let store = Arc::new(Self {
             generations,
             inner,
             leaves,
             durable,
-            named,
+            durable_generation,
             fatal,
             pass: Mutex::default(),
             scrubbed: AtomicU64::new(0),
@@ -103,40 +103,41 @@ impl Store {
         });
         let (requests, queue) = flusher::queue();
         let flushed = Arc::downgrade(&store);
-        let flush = move |request: &Request| flushed.upgrade().map(|store| store.serve(request));
+        let flush =
+            move |request: &FlushRequest| flushed.upgrade().map(|store| store.serve(request));
         let thread = flusher::start(flush, queue)?;
         *store.flusher() = Some((requests, thread));
         Ok(store)
     }
 
     /// Runs the closure on a consistent view of the records. Nested calls can deadlock.
-    pub(crate) fn read<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> T {
-        let _looking = ReadCheck::begin(self);
+    pub(crate) fn read<T>(&self, read_fn: impl FnOnce(&View<'_>) -> T) -> T {
+        let _read_check = ReentrancyGuard::begin(self);
         let inner = self.inner();
-        look(&View::of(&inner.loaded))
+        read_fn(&View::new(&inner.loaded))
     }
 
     /// Like [`Self::read`], but returns `None` unless the last applied entry is from `term`.
     pub(crate) fn read_if_applied_in<T>(
         &self,
         term: u64,
-        look: impl FnOnce(&View<'_>) -> T,
+        read_fn: impl FnOnce(&View<'_>) -> T,
     ) -> Option<T> {
-        let _looking = ReadCheck::begin(self);
+        let _read_check = ReentrancyGuard::begin(self);
         let inner = self.inner();
-        let applied = inner.loaded.note.applied.as_ref();
-        (term_of(applied) == term).then(|| look(&View::of(&inner.loaded)))
+        let applied = inner.loaded.meta.applied.as_ref();
+        (term_of(applied) == term).then(|| read_fn(&View::new(&inner.loaded)))
     }
 
-    pub(crate) fn note(&self) -> Note {
-        self.inner().loaded.note.clone()
+    pub(crate) fn meta(&self) -> StateMeta {
+        self.inner().loaded.meta.clone()
     }
 
     pub(crate) fn generations(&self) -> &Generations {
         &self.generations
     }
 
-    pub(crate) fn fatal(&self) -> &Fatal {
+    pub(crate) fn fatal(&self) -> &FatalSignal {
         &self.fatal
     }
 
@@ -150,10 +151,10 @@ impl Store {
         let (first, bytes) = self.leaves.append(head, leaves);
         let passes = |every: u64| bytes.start / every < bytes.end / every;
         if passes(LEAVES_WRITTEN_BYTES) {
-            self.ask_flusher(if passes(LEAVES_SYNCED_BYTES) {
-                Request::Write
+            self.send_to_flusher(if passes(LEAVES_SYNCED_BYTES) {
+                FlushRequest::Write
             } else {
-                Request::Leaves
+                FlushRequest::Leaves
             });
         }
         first
@@ -161,51 +162,56 @@ impl Store {
 
     /// Atomically applies the changes and the new metadata, updating the digest. Only the state
     /// machine calls this, never concurrently.
-    pub(crate) fn commit(&self, changes: Changes, mut note: Note) -> Result<(), Broken> {
+    pub(crate) fn commit(
+        &self,
+        changes: Changes,
+        mut state_meta: StateMeta,
+    ) -> Result<(), StateReadError> {
         let key = self.generations.key();
-        let staged = self.inner().loaded.stage(key, &changes, &mut note)?;
+        let staged = self.inner().loaded.stage(key, &changes, &mut state_meta)?;
         let mut inner = self.inner_mut();
-        if let Some(watched) = &mut inner.watched {
+        if let Some(watched) = &mut inner.changed_keys {
             watched.extend(changes.keys().cloned());
         }
         if let Some(pass) = self.pass().as_mut() {
             for ((name, change), before) in changes.iter().zip(&staged.before) {
-                pass.changed(key, name, before.as_deref(), change.as_deref());
+                pass.record_change(key, name, before.as_deref(), change.as_deref());
             }
         }
-        let (_, light) = inner.loaded.weight();
-        inner.loaded.make(changes, &staged, note)?;
-        let (_, heavy) = inner.loaded.weight();
+        let (_, bytes_before) = inner.loaded.runs_and_memtable_bytes();
+        inner.loaded.apply_staged(changes, &staged, state_meta)?;
+        let (_, bytes_after) = inner.loaded.runs_and_memtable_bytes();
         drop(inner);
-        if light < RECENT_BYTES && heavy >= RECENT_BYTES {
-            self.ask_flusher(Request::Write);
+        if bytes_before < MEMTABLE_BYTES_MAX && bytes_after >= MEMTABLE_BYTES_MAX {
+            self.send_to_flusher(FlushRequest::Write);
         }
         Ok(())
     }
 
     /// Checks the next `records` records for corruption, and returns whether the scan is complete.
     /// An error means that the state is corrupt.
-    pub(crate) fn scrub(&self, records: usize) -> Result<bool, Damage> {
+    pub(crate) fn scrub(&self, records: usize) -> Result<bool, Corruption> {
         // Block flushes: during one, the metadata in sled is newer than the in-memory copy it is
         // compared with.
-        let _named = self.named();
+        let _flush_guard = self.durable_generation();
         let inner = self.inner();
-        let Loaded { number, tree, note, stored, .. } = &inner.loaded;
+        let OpenGeneration { number, tree, meta: state_meta, stored_meta: stored, .. } =
+            &inner.loaded;
         let mut pass = self.pass();
         let mut now = pass.take().filter(|pass| pass.generation == *number);
-        let reading = now.get_or_insert_with(|| Pass::begin(*number));
-        let rest = reading.read(&View::of(&inner.loaded), self.generations.key(), records);
-        if !rest? {
+        let reading = now.get_or_insert_with(|| ScrubPass::begin(*number));
+        let is_complete = reading.read(&View::new(&inner.loaded), self.generations.key(), records);
+        if !is_complete? {
             *pass = now;
             return Ok(false);
         }
-        if !reading.sums_to(note) {
-            return Err(Damage::new("its records do not match its digest any more"));
+        if !reading.has_same_totals(state_meta) {
+            return Err(Corruption::new("its records do not match its digest any more"));
         }
-        let sealed = tree.get(NOTE_KEY).map_err(|error| Damage::of_sled(&error))?;
-        let sealed = sealed.ok_or_else(|| Damage::new("the metadata is missing"))?;
-        if Note::open(self.generations.key(), &sealed)? != *stored {
-            return Err(Damage::new("the metadata on disk differs from what was written"));
+        let sealed = tree.get(META_KEY).map_err(|error| Corruption::from_sled(&error))?;
+        let sealed = sealed.ok_or_else(|| Corruption::new("the metadata is missing"))?;
+        if StateMeta::open(self.generations.key(), &sealed)? != *stored {
+            return Err(Corruption::new("the metadata on disk differs from what was written"));
         }
         self.scrubbed.store(unix_seconds(), Ordering::Relaxed);
         Ok(true)
@@ -217,9 +223,9 @@ impl Store {
     }
 
     /// Marks the state as corrupt and raises a fatal error. The next startup rebuilds the state.
-    pub(crate) fn condemn(&self, why: &str) {
+    pub(crate) fn mark_corrupt(&self, why: &str) {
         let number = self.inner().loaded.number;
-        if let Err(error) = self.generations.condemn(number, why) {
+        if let Err(error) = self.generations.mark_corrupt(number, why) {
             tracing::error!(%error, "cannot mark the state as damaged for the next startup");
         }
         self.fatal.raise(format!(
@@ -230,15 +236,15 @@ impl Store {
 
     /// Changes a record without updating the digest, as a failing disk would.
     #[cfg(test)]
-    pub(crate) fn spoil(&self) {
-        self.inner_mut().loaded.spoil();
+    pub(crate) fn corrupt_record(&self) {
+        self.inner_mut().loaded.corrupt_record();
     }
 
     /// Takes a point-in-time view for building a snapshot. Flushes the memtable first, so that
     /// little has to be copied.
-    pub(crate) fn freeze(&self) -> io::Result<Frozen> {
-        let mut named = self.named();
-        self.make_durable(&mut named)?;
+    pub(crate) fn freeze(&self) -> io::Result<FrozenState> {
+        let mut durable_generation = self.durable_generation();
+        self.make_durable(&mut durable_generation)?;
         let frozen = self.inner().loaded.freeze();
         // Sync the audit leaves, because a restart from this snapshot would not regenerate them.
         self.leaves.sync()?;
@@ -246,28 +252,28 @@ impl Store {
     }
 
     /// Whether the sled directory that `frozen` was taken from is still the active one.
-    pub(crate) fn is_current(&self, frozen: &Frozen) -> bool {
+    pub(crate) fn is_current(&self, frozen: &FrozenState) -> bool {
         self.inner().loaded.number == frozen.generation
     }
 
     /// Replaces the whole state with `loaded`, which must already be synced to disk.
-    pub(crate) fn replace(&self, loaded: Loaded) -> io::Result<()> {
-        let (number, index) = (loaded.number, loaded.note.index());
-        let mut named = self.named();
-        self.leaves.resume(&View::of(&loaded))?;
+    pub(crate) fn replace(&self, loaded: OpenGeneration) -> io::Result<()> {
+        let (number, index) = (loaded.number, loaded.meta.index());
+        let mut durable_generation = self.durable_generation();
+        self.leaves.resume(&View::new(&loaded))?;
         let mut inner = self.inner_mut();
-        self.generations.switch(&loaded.current())?;
-        let before = std::mem::replace(&mut *named, number);
-        inner.watched = None;
+        self.generations.activate(&loaded.current())?;
+        let before = std::mem::replace(&mut *durable_generation, number);
+        inner.changed_keys = None;
         let old = std::mem::replace(&mut inner.loaded, loaded);
         drop(inner);
         self.durable.fetch_max(index, Ordering::AcqRel);
         // The open sled directory differs from the one in `CURRENT` if the state moved to a new
         // snapshot since the last flush. Delete both.
-        let unnamed = old.number;
+        let old_number = old.number;
         drop(old);
         self.generations.remove(before);
-        self.generations.remove(unnamed);
+        self.generations.remove(old_number);
         Ok(())
     }
 
@@ -277,14 +283,14 @@ impl Store {
     }
 
     /// The size of sled's files.
-    pub(crate) fn tree_bytes(&self) -> u64 {
+    pub(crate) fn sled_bytes(&self) -> u64 {
         let tree = self.inner().loaded.tree.clone();
         tree.size_on_disk().unwrap_or(0)
     }
 
     /// Whether so many sorted runs have accumulated that a snapshot should compact them.
     pub(crate) fn has_many_runs(&self) -> bool {
-        let (runs, _) = self.inner().loaded.weight();
+        let (runs, _) = self.inner().loaded.runs_and_memtable_bytes();
         runs >= RUNS_MAX
     }
 
@@ -296,59 +302,59 @@ impl Store {
     pub(crate) async fn flush(&self) -> io::Result<()> {
         let stopped = || io::Error::other("the state is closed");
         let (done, flushed) = oneshot::channel();
-        self.ask_flusher(Request::Flush(done)).then_some(()).ok_or_else(stopped)?;
+        self.send_to_flusher(FlushRequest::Flush(done)).then_some(()).ok_or_else(stopped)?;
         flushed.await.map_err(|_| stopped())?
     }
 
-    fn ask_flusher(&self, request: Request) -> bool {
+    fn send_to_flusher(&self, request: FlushRequest) -> bool {
         let requests = self.flusher().as_ref().map(|(requests, _)| requests.clone());
         requests.is_some_and(|requests| requests.send(request).is_ok())
     }
 
-    fn serve(&self, request: &Request) -> io::Result<()> {
-        let Request::Leaves = request else { return self.flush_now() };
+    fn serve(&self, request: &FlushRequest) -> io::Result<()> {
+        let FlushRequest::Leaves = request else { return self.flush_now() };
         self.leaves.write().inspect_err(|error| {
-            if !is_full(error) {
+            if !is_disk_full(error) {
                 self.fatal.raise(format!("cannot write the audit files: {error}"));
             }
         })
     }
 
     pub(crate) fn flush_now(&self) -> io::Result<()> {
-        self.make_durable(&mut self.named())
+        self.make_durable(&mut self.durable_generation())
     }
 
-    fn make_durable(&self, named: &mut u64) -> io::Result<()> {
-        self.write_run(named).inspect_err(|error| {
+    fn make_durable(&self, durable_generation: &mut u64) -> io::Result<()> {
+        self.write_run(durable_generation).inspect_err(|error| {
             // A failed fsync is fatal. The kernel may have dropped the dirty pages, so a retry
             // would falsely report success.
             self.fatal.raise(format!("cannot sync the state to disk: {error}"));
         })
     }
 
-    fn write_run(&self, named: &mut u64) -> io::Result<()> {
-        let (current, taken) = {
-            let Inner { loaded, .. } = &mut *self.inner_mut();
+    fn write_run(&self, durable_generation: &mut u64) -> io::Result<()> {
+        let (current, pending) = {
+            let StoreInner { loaded, .. } = &mut *self.inner_mut();
             let current = loaded.current();
-            if loaded.stored == loaded.note && *named == current.number {
+            if loaded.stored_meta == loaded.meta && *durable_generation == current.number {
                 return Ok(());
             }
-            (current, loaded.take())
+            (current, loaded.begin_flush())
         };
         // Sync the audit leaves first. Once the applied index is durable, log replay no longer
         // regenerates them.
         self.leaves.sync()?;
-        let sealed = taken.note.seal(self.generations.key());
-        let written = run::write(&taken.tree, taken.number, &taken.recent, sealed);
-        let synced = self.generations.sync(current.number, &taken.tree);
-        let index = taken.note.index();
+        let sealed = pending.meta.seal(self.generations.key());
+        let written = run::write(&pending.tree, pending.number, &pending.memtable, sealed);
+        let synced = self.generations.sync(current.number, &pending.tree);
+        let index = pending.meta.index();
         let contents = written.map_err(io::Error::other)?;
-        let layer = Layer::run(taken.tree, taken.number, Arc::new(contents))?;
-        self.inner_mut().loaded.settle(layer, taken.note).map_err(io::Error::other)?;
+        let layer = Layer::run(pending.tree, pending.number, Arc::new(contents))?;
+        self.inner_mut().loaded.finish_flush(layer, pending.meta).map_err(io::Error::other)?;
         synced?;
-        if *named != current.number {
-            self.generations.switch(&current)?;
-            self.generations.remove(std::mem::replace(named, current.number));
+        if *durable_generation != current.number {
+            self.generations.activate(&current)?;
+            self.generations.remove(std::mem::replace(durable_generation, current.number));
         }
         self.durable.fetch_max(index, Ordering::AcqRel);
         Ok(())
@@ -365,23 +371,23 @@ impl Store {
         }
     }
 
-    fn flusher(&self) -> MutexGuard<'_, Option<(Sender<Request>, JoinHandle<()>)>> {
+    fn flusher(&self) -> MutexGuard<'_, Option<(Sender<FlushRequest>, JoinHandle<()>)>> {
         self.flusher.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn named(&self) -> MutexGuard<'_, u64> {
-        self.named.lock().unwrap_or_else(PoisonError::into_inner)
+    fn durable_generation(&self) -> MutexGuard<'_, u64> {
+        self.durable_generation.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn pass(&self) -> MutexGuard<'_, Option<Pass>> {
+    fn pass(&self) -> MutexGuard<'_, Option<ScrubPass>> {
         self.pass.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn inner(&self) -> RwLockReadGuard<'_, Inner> {
+    fn inner(&self) -> RwLockReadGuard<'_, StoreInner> {
         self.inner.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn inner_mut(&self) -> RwLockWriteGuard<'_, Inner> {
+    fn inner_mut(&self) -> RwLockWriteGuard<'_, StoreInner> {
         self.inner.write().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -1,42 +1,42 @@
 //! A consistent, read-only view of the replicated records.
 
-use model::{Broken, NewerFormat, Record, Records};
+use model::{NewerFormat, Record, Records, StateReadError};
 use thiserror::Error;
 
-use crate::state::open_generation::Loaded;
+use crate::state::open_generation::OpenGeneration;
 
 /// The state cannot be read because its format is too new or it is corrupt.
 #[derive(Debug, Error)]
-pub(crate) enum Unreadable {
+pub(crate) enum FormatCheckError {
     #[error(transparent)]
     Newer(#[from] NewerFormat),
     #[error(transparent)]
-    Broken(#[from] Broken),
+    Broken(#[from] StateReadError),
 }
 
 /// A consistent view of the records. Holding it blocks the state machine, so keep it only briefly.
 #[derive(Debug)]
-pub struct View<'a>(&'a Loaded);
+pub struct View<'a>(&'a OpenGeneration);
 
 impl<'a> View<'a> {
-    pub(crate) fn of(loaded: &'a Loaded) -> Self {
+    pub(crate) fn new(loaded: &'a OpenGeneration) -> Self {
         Self(loaded)
     }
 
     /// Fails if the state's format version is newer than the given maximum.
-    pub(crate) fn check_format(&self, most: u16) -> Result<(), Unreadable> {
+    pub(crate) fn check_format(&self, format_max: u16) -> Result<(), FormatCheckError> {
         let found = model::view::cluster(self)?.map_or(model::FORMAT_OLDEST, |found| found.format);
-        Ok(model::readable(found, most)?)
+        Ok(model::check_format_supported(found, format_max)?)
     }
 
     /// The last applied index.
     pub fn index(&self) -> u64 {
-        self.0.note.index()
+        self.0.meta.index()
     }
 }
 
 impl Records for View<'_> {
-    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StateReadError> {
         self.0.get(key)
     }
 
@@ -45,7 +45,7 @@ impl Records for View<'_> {
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<Record>, Broken> {
+    ) -> Result<Vec<Record>, StateReadError> {
         // The next key after `after` is `after` followed by a zero byte.
         let start = after.filter(|after| *after >= prefix).map(|after| [after, &[0]].concat());
         self.0.scan(prefix, start.as_deref().unwrap_or(prefix), limit)

@@ -4,7 +4,7 @@ use std::io;
 
 use tokio::sync::oneshot;
 
-pub(crate) fn completion() -> (wal::Done, oneshot::Receiver<io::Result<()>>) {
+pub(crate) fn completion() -> (wal::WriteCallback, oneshot::Receiver<io::Result<()>>) {
     let (sender, receiver) = oneshot::channel();
     let done = move |result: Result<(), wal::WriteError>| {
         // Sending fails only if the caller has stopped waiting for the result.

@@ -5,25 +5,25 @@ use std::error::Error;
 use std::fmt;
 
 #[derive(Debug)]
-pub(crate) struct Damage(String);
+pub(crate) struct Corruption(String);
 
-impl Damage {
+impl Corruption {
     pub(crate) fn new(what: impl Into<String>) -> Self {
         Self(what.into())
     }
 
-    pub(crate) fn of_sled(error: &sled::Error) -> Self {
+    pub(crate) fn from_sled(error: &sled::Error) -> Self {
         Self(format!("sled: {error}"))
     }
 }
 
-impl<E: Error> From<E> for Damage {
+impl<E: Error> From<E> for Corruption {
     fn from(error: E) -> Self {
         Self(error.to_string())
     }
 }
 
-impl fmt::Display for Damage {
+impl fmt::Display for Corruption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0)
     }

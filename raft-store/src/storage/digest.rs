@@ -11,12 +11,12 @@ use sha2::Sha256;
 /// The HMAC key of the state digest. It is the cluster's lineage ID, so that unrelated clusters
 /// have different digests even for equal records.
 #[derive(Clone)]
-pub(crate) struct SetKey(Hmac<Sha256>);
+pub(crate) struct DigestKey(Hmac<Sha256>);
 
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub(crate) struct SetDigest([u64; 4]);
 
-impl SetKey {
+impl DigestKey {
     pub(crate) fn new(lineage: &[u8]) -> Self {
         Self(Hmac::new_from_slice(lineage).expect("HMAC takes keys of any length"))
     }
@@ -40,7 +40,7 @@ impl SetKey {
     }
 }
 
-impl std::fmt::Debug for SetKey {
+impl std::fmt::Debug for DigestKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("SetKey")
     }
@@ -89,11 +89,11 @@ impl SetDigest {
 
 #[cfg(test)]
 mod tests {
-    use super::{SetDigest, SetKey};
+    use super::{DigestKey, SetDigest};
 
     #[test]
     fn order_does_not_matter_and_removing_undoes_adding() {
-        let key = SetKey::new(b"lineage");
+        let key = DigestKey::new(b"lineage");
         let records = [("a", "1"), ("b", "2"), ("ab", ""), ("", "ab")]
             .map(|(name, value)| key.record(name.as_bytes(), value.as_bytes()));
         let mut forwards = SetDigest::default();
@@ -124,8 +124,8 @@ mod tests {
 
     #[test]
     fn the_key_and_the_border_between_key_and_value_matter() {
-        let key = SetKey::new(b"lineage");
+        let key = DigestKey::new(b"lineage");
         assert_ne!(key.record(b"ab", b"c"), key.record(b"a", b"bc"));
-        assert_ne!(key.record(b"a", b"b"), SetKey::new(b"other").record(b"a", b"b"));
+        assert_ne!(key.record(b"a", b"b"), DigestKey::new(b"other").record(b"a", b"b"));
     }
 }

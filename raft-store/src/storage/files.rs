@@ -26,7 +26,7 @@ pub(crate) fn write_durably(files: &dyn Files, path: &Path, bytes: &[u8]) -> io:
 
 pub(crate) fn read(files: &dyn Files, path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    Stream::over(files.open(path)?)?.read_to_end(&mut bytes)?;
+    FileReader::new(files.open(path)?)?.read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
@@ -37,7 +37,7 @@ pub(crate) fn make_dir(files: &dyn Files, dir: &Path) -> io::Result<()> {
 }
 
 /// Removes a file that may not exist.
-pub(crate) fn remove_if_there(files: &dyn Files, path: &Path) -> io::Result<()> {
+pub(crate) fn remove_if_exists(files: &dyn Files, path: &Path) -> io::Result<()> {
     match files.remove(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         removed => removed,
@@ -45,33 +45,33 @@ pub(crate) fn remove_if_there(files: &dyn Files, path: &Path) -> io::Result<()> 
 }
 
 /// A large file is truncated in steps of this size before it is deleted.
-const PIECE_BYTES: u64 = 8 << 20;
+const TRUNCATE_STEP_BYTES: u64 = 8 << 20;
 /// The pause between truncation steps when deleting a large file, which lets the Raft log sync.
-const PIECE_PAUSE: Duration = Duration::from_millis(2);
+const TRUNCATE_PAUSE: Duration = Duration::from_millis(2);
 
 /// Deletes a file by truncating it in steps. The file must not be open elsewhere. Freeing hundreds
 /// of MiB at once would block all other writes on a journalling file system for about 100 ms.
-pub(crate) fn remove_in_pieces(files: &dyn Files, path: &Path) -> io::Result<()> {
+pub(crate) fn remove_gradually(files: &dyn Files, path: &Path) -> io::Result<()> {
     let file = files.open(path)?;
     let mut rest = file.size()?;
-    while rest > PIECE_BYTES {
-        rest -= PIECE_BYTES;
-        file.give_back(rest)?;
-        std::thread::sleep(PIECE_PAUSE);
+    while rest > TRUNCATE_STEP_BYTES {
+        rest -= TRUNCATE_STEP_BYTES;
+        file.shrink_to(rest)?;
+        std::thread::sleep(TRUNCATE_PAUSE);
     }
     drop(file);
     files.remove(path)
 }
 
 /// Runs slow disk I/O on the blocking pool, so that it does not stall Raft's two runtime threads.
-pub(crate) async fn in_background<T: Send + 'static>(
+pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
 }
 
 /// Creates an I/O error that reports corrupt data.
-pub(crate) fn damaged(what: &'static str) -> io::Error {
+pub(crate) fn corruption_error(what: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
@@ -82,29 +82,29 @@ pub(crate) fn unix_seconds() -> u64 {
 
 /// Reads a file sequentially, up to the length it had when it was opened.
 #[derive(Debug)]
-pub struct Stream {
+pub struct FileReader {
     file: Arc<dyn DataFile>,
-    at: u64,
+    position: u64,
     end: u64,
 }
 
-impl Stream {
-    pub fn over(file: Arc<dyn DataFile>) -> io::Result<Self> {
+impl FileReader {
+    pub fn new(file: Arc<dyn DataFile>) -> io::Result<Self> {
         let end = file.size()?;
-        Ok(Self { file, at: 0, end })
+        Ok(Self { file, position: 0, end })
     }
 
     pub(crate) fn buffered(files: &dyn Files, path: &Path) -> io::Result<BufReader<Self>> {
-        Ok(BufReader::with_capacity(BUFFER_BYTES, Self::over(files.open(path)?)?))
+        Ok(BufReader::with_capacity(BUFFER_BYTES, Self::new(files.open(path)?)?))
     }
 
     /// Moves the read position to `offset`.
     pub(crate) fn skip_to(&mut self, offset: u64) {
-        self.at = offset.min(self.end);
+        self.position = offset.min(self.end);
     }
 
     /// Reads the next chunk of up to 256 KiB. Returns an empty vector at the end of the file.
-    pub fn piece(&mut self) -> io::Result<Vec<u8>> {
+    pub fn read_chunk(&mut self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; BUFFER_BYTES];
         let count = self.read(&mut bytes)?;
         bytes.truncate(count);
@@ -112,24 +112,24 @@ impl Stream {
     }
 }
 
-impl Read for Stream {
+impl Read for FileReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count =
-            usize::try_from(self.end - self.at).map_or(buffer.len(), |n| n.min(buffer.len()));
-        self.file.read_exact_at(&mut buffer[..count], self.at)?;
-        self.at += count as u64;
+            usize::try_from(self.end - self.position).map_or(buffer.len(), |n| n.min(buffer.len()));
+        self.file.read_exact_at(&mut buffer[..count], self.position)?;
+        self.position += count as u64;
         Ok(count)
     }
 }
 
 /// A buffered, sequential writer for a new file.
 #[derive(Debug)]
-pub struct Writer(BufWriter<Appender>);
+pub struct FileWriter(BufWriter<Appender>);
 
 #[derive(Debug)]
 struct Appender {
     file: Arc<dyn DataFile>,
-    at: u64,
+    position: u64,
     synced: u64,
 }
 
@@ -137,9 +137,9 @@ struct Appender {
 /// the Raft log's fsyncs.
 const UNSYNCED_MAX: u64 = 4 << 20;
 
-impl Writer {
+impl FileWriter {
     pub fn create(files: &dyn Files, path: &Path) -> io::Result<Self> {
-        let appender = Appender { file: files.create(path)?, at: 0, synced: 0 };
+        let appender = Appender { file: files.create(path)?, position: 0, synced: 0 };
         Ok(Self(BufWriter::with_capacity(BUFFER_BYTES, appender)))
     }
 
@@ -149,7 +149,7 @@ impl Writer {
     }
 }
 
-impl Write for Writer {
+impl Write for FileWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0.write(bytes)
     }
@@ -161,11 +161,11 @@ impl Write for Writer {
 
 impl Write for Appender {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file.write_all_at(bytes, self.at)?;
-        self.at += bytes.len() as u64;
-        if self.at - self.synced >= UNSYNCED_MAX {
+        self.file.write_all_at(bytes, self.position)?;
+        self.position += bytes.len() as u64;
+        if self.position - self.synced >= UNSYNCED_MAX {
             self.file.sync_data()?;
-            self.synced = self.at;
+            self.synced = self.position;
         }
         Ok(bytes.len())
     }

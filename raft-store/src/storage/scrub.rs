@@ -13,43 +13,43 @@ use tokio::time::sleep;
 use crate::audit_files::AuditFiles;
 use crate::consensus::raft::Raft;
 use crate::metrics::{Damaged, SCRUB_DAMAGE, SCRUB_FINISHED};
-use crate::snapshots::{Quarantined, SnapshotDirectory, SnapshotFile};
-use crate::state::Store;
-use crate::storage::corruption::Damage;
-use crate::storage::files::in_background;
+use crate::snapshots::{QuarantineOutcome, SnapshotDirectory, SnapshotFile};
+use crate::state::StateStore;
+use crate::storage::corruption::Corruption;
+use crate::storage::files::run_blocking;
 
 /// The number of state records checked per scrub step. Snapshots are checked one chunk per step.
 const STEP_RECORDS: usize = 256;
 
-pub(crate) struct Scrub {
+pub(crate) struct Scrubber {
     pub(crate) raft: Raft,
-    pub(crate) store: Arc<Store>,
+    pub(crate) store: Arc<StateStore>,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
     /// The target duration of one full scrub.
     pub(crate) interval: Duration,
 }
 
-impl Scrub {
+impl Scrubber {
     /// Scrubs repeatedly until the state is found corrupt or Raft stops.
     pub(crate) async fn run(self) {
         loop {
             let pause = self.pause();
             if let Err(why) = self.read_state(pause).await {
                 SCRUB_DAMAGE[Damaged::State].inc();
-                self.store.condemn(&why.to_string());
+                self.store.mark_corrupt(&why.to_string());
                 return;
             }
             for file in self.snapshots.all() {
                 let Err(why) = self.read_snapshot(&file, pause).await else { continue };
                 let found = self.snapshots.quarantine(&file);
-                if found == Quarantined::AlreadyRemoved {
+                if found == QuarantineOutcome::AlreadyRemoved {
                     continue;
                 }
                 let path = file.path.display();
                 tracing::error!(%path, %why, "a snapshot is damaged");
                 SCRUB_DAMAGE[Damaged::Snapshot].inc();
-                if found == Quarantined::InUse {
-                    self.store.condemn(&format!("its base snapshot is corrupt: {why}"));
+                if found == QuarantineOutcome::InUse {
+                    self.store.mark_corrupt(&format!("its base snapshot is corrupt: {why}"));
                     return;
                 }
                 if self.raft.trigger().snapshot().await.is_err() {
@@ -64,20 +64,20 @@ impl Scrub {
     /// Returns the delay before each step that spreads one scrub over the configured interval. The
     /// first step waits too, because startup has just verified everything.
     fn pause(&self) -> Duration {
-        let of_state = 1 + self.store.note().records / STEP_RECORDS as u64;
-        let of_files: usize =
-            self.snapshots.all().iter().map(|file| 1 + file.contents.places.len()).sum();
-        self.interval / u32::try_from(of_state + of_files as u64).unwrap_or(u32::MAX)
+        let state_steps = 1 + self.store.meta().records / STEP_RECORDS as u64;
+        let snapshot_steps: usize =
+            self.snapshots.all().iter().map(|file| 1 + file.contents.chunks.len()).sum();
+        self.interval / u32::try_from(state_steps + snapshot_steps as u64).unwrap_or(u32::MAX)
     }
 
-    async fn read_state(&self, pause: Duration) -> Result<(), Damage> {
+    async fn read_state(&self, pause: Duration) -> Result<(), Corruption> {
         loop {
             sleep(pause).await;
             let store = Arc::clone(&self.store);
-            let step = in_background(move || {
+            let step = run_blocking(move || {
                 // sled panics on some kinds of damage.
                 let step = panics::contain(|| store.scrub(STEP_RECORDS));
-                Ok(step.unwrap_or_else(|_| Err(Damage::new("sled panicked"))))
+                Ok(step.unwrap_or_else(|_| Err(Corruption::new("sled panicked"))))
             });
             match step.await {
                 Ok(Ok(false)) => {}
@@ -89,11 +89,11 @@ impl Scrub {
         }
     }
 
-    async fn read_snapshot(&self, file: &SnapshotFile, pause: Duration) -> Result<(), Damage> {
+    async fn read_snapshot(&self, file: &SnapshotFile, pause: Duration) -> Result<(), Corruption> {
         for chunk in 0.. {
             sleep(pause).await;
             let (snapshots, file) = (Arc::clone(&self.snapshots), file.clone());
-            let read = in_background(move || snapshots.recheck(&file, chunk)).await;
+            let read = run_blocking(move || snapshots.recheck(&file, chunk)).await;
             if !read? {
                 break;
             }
@@ -106,20 +106,20 @@ impl Scrub {
 /// missing.
 pub(crate) async fn scrub_leaves(files: AuditFiles, interval: Duration) {
     loop {
-        let mut left = files.kept();
+        let mut left = files.retained_range();
         let steps = 1 + left.end.saturating_sub(left.start) / merkle_log::Tile::WIDTH;
         let pause = interval / u32::try_from(steps).unwrap_or(u32::MAX);
         sleep(pause).await;
         while !left.is_empty() {
             let (files, leaf) = (files.clone(), left.start);
-            let step = in_background(move || {
+            let step = run_blocking(move || {
                 let segment = files.segment_of(leaf);
                 if leaf == segment.start {
                     files.0.leaves().unload();
                 }
                 let after_hole =
                     |_| files.holes(leaf..segment.end).first().map_or(segment.end, |hole| hole.end);
-                Ok(files.stretch(leaf).map_or_else(after_hole, |stretch| stretch.end()))
+                Ok(files.read_batch(leaf).map_or_else(after_hole, |batch| batch.end()))
             });
             let Ok(next) = step.await else { return };
             left.start = next;

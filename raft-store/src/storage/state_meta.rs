@@ -4,15 +4,15 @@
 use serde::{Deserialize, Serialize};
 
 use crate::storage::codec::{decode, encode};
-use crate::storage::corruption::Damage;
-use crate::storage::digest::{SetDigest, SetKey};
+use crate::storage::corruption::Corruption;
+use crate::storage::digest::{DigestKey, SetDigest};
 use crate::types::{LogId, Membership, index_of};
 
 /// The sled key of the metadata. Keys that start with a zero byte are reserved for this crate.
-pub(crate) const NOTE_KEY: [u8; 1] = [0];
+pub(crate) const META_KEY: [u8; 1] = [0];
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Note {
+pub(crate) struct StateMeta {
     pub(crate) applied: Option<LogId>,
     pub(crate) membership: Membership,
     pub(crate) digest: SetDigest,
@@ -22,7 +22,7 @@ pub(crate) struct Note {
 }
 
 #[derive(Deserialize, Serialize)]
-struct Stored {
+struct StoredMeta {
     applied: Option<LogId>,
     membership: Membership,
     digest: [u8; 32],
@@ -30,16 +30,16 @@ struct Stored {
     bytes: u64,
 }
 
-impl Note {
+impl StateMeta {
     pub(crate) fn index(&self) -> u64 {
         index_of(self.applied.as_ref())
     }
 
     /// Updates the digest, record count and size for a record whose value changes from `before` to
     /// `after`.
-    pub(crate) fn count(
+    pub(crate) fn update_totals(
         &mut self,
-        key: &SetKey,
+        key: &DigestKey,
         name: &[u8],
         before: Option<&[u8]>,
         after: Option<&[u8]>,
@@ -58,12 +58,12 @@ impl Note {
     }
 
     /// Whether both have the same digest, record count and total size.
-    pub(crate) fn sums_to(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_totals(&self, other: &Self) -> bool {
         (self.digest, self.records, self.bytes) == (other.digest, other.records, other.bytes)
     }
 
-    pub(crate) fn seal(&self, key: &SetKey) -> Vec<u8> {
-        let mut bytes = encode(&Stored {
+    pub(crate) fn seal(&self, key: &DigestKey) -> Vec<u8> {
+        let mut bytes = encode(&StoredMeta {
             applied: self.applied,
             membership: self.membership.clone(),
             digest: self.digest.to_bytes(),
@@ -75,15 +75,15 @@ impl Note {
         bytes
     }
 
-    pub(crate) fn open(key: &SetKey, sealed: &[u8]) -> Result<Self, Damage> {
+    pub(crate) fn open(key: &DigestKey, sealed: &[u8]) -> Result<Self, Corruption> {
         let (bytes, tag) = sealed
             .split_last_chunk::<32>()
-            .ok_or_else(|| Damage::new("the metadata is truncated"))?;
+            .ok_or_else(|| Corruption::new("the metadata is truncated"))?;
         if key.tag(bytes) != *tag {
-            return Err(Damage::new("the metadata's checksum is wrong"));
+            return Err(Corruption::new("the metadata's checksum is wrong"));
         }
-        let stored: Stored =
-            decode(bytes).map_err(|error| Damage::new(format!("invalid metadata: {error}")))?;
+        let stored: StoredMeta =
+            decode(bytes).map_err(|error| Corruption::new(format!("invalid metadata: {error}")))?;
         Ok(Self {
             applied: stored.applied,
             membership: stored.membership,

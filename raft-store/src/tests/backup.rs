@@ -4,12 +4,12 @@
 use std::io::{self, Read};
 
 use super::commands::{CLUSTER, LINEAGE, create_key, has_key};
-use super::test_cluster::{TestCluster, soon, within};
+use super::test_cluster::{TestCluster, test_deadline, within};
 use crate::Replica;
-use crate::backup::{self, Reader, Summary};
+use crate::backup::{self, BackupReader, BackupSummary};
 
-async fn exported(replica: &Replica) -> (Vec<u8>, Summary) {
-    let export = replica.export(soon()).await.expect("it is exported");
+async fn export_backup(replica: &Replica) -> (Vec<u8>, BackupSummary) {
+    let export = replica.export(test_deadline()).await.expect("it is exported");
     let (index, bytes) = (export.index(), export.bytes());
     let mut file = Vec::new();
     let summary = export.copy_to(&mut file).expect("the data is intact");
@@ -18,11 +18,11 @@ async fn exported(replica: &Replica) -> (Vec<u8>, Summary) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_is_the_state_of_one_moment() {
+async fn backup_is_a_point_in_time_copy() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     for number in 1..=400 {
-        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+        replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
     let before = replica.status();
     // Write during the export. Each write must be either fully in the backup or absent.
@@ -30,16 +30,19 @@ async fn a_backup_is_the_state_of_one_moment() {
         let replica = replica.clone();
         async move {
             for number in 401..=600 {
-                replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+                replica
+                    .propose(create_key(number), test_deadline())
+                    .await
+                    .expect("the proposal commits");
             }
         }
     });
-    let (file, summary) = exported(&replica).await;
+    let (file, summary) = export_backup(&replica).await;
     writing.await.expect("it wrote");
     assert_eq!((summary.cluster, summary.lineage), (CLUSTER, LINEAGE));
     assert!(summary.index >= before.applied_index);
 
-    let mut reader = Reader::new(file.as_slice()).expect("it begins well");
+    let mut reader = BackupReader::new(file.as_slice()).expect("it begins well");
     assert_eq!((reader.index(), reader.term()), (summary.index, summary.term));
     assert_eq!(reader.summary(), None, "nothing is known before its end");
     let mut records = 0;
@@ -58,7 +61,7 @@ async fn a_backup_is_the_state_of_one_moment() {
     assert!((400..=600).contains(&keys), "{keys}");
 
     // With no concurrent writes, the backup's digest equals the replica's.
-    let (_, summary) = exported(&replica).await;
+    let (_, summary) = export_backup(&replica).await;
     let status = replica.status();
     assert_eq!(summary.digest, status.state_digest.value);
     assert_eq!(summary.index, status.state_digest.index);
@@ -66,13 +69,13 @@ async fn a_backup_is_the_state_of_one_moment() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_damaged_is_taken_for_a_backup() {
+async fn corrupt_backup_is_rejected() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     for number in 1..=3 {
-        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+        replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
-    let (file, _) = exported(&replica).await;
+    let (file, _) = export_backup(&replica).await;
     within(10, cluster.stop(1)).await;
 
     assert!(backup::inspect(file.as_slice()).is_ok());
@@ -97,10 +100,10 @@ async fn nothing_damaged_is_taken_for_a_backup() {
 async fn an_export_stays_readable_when_newer_snapshots_take_its_place() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
-    let export = replica.export(soon()).await.expect("it is exported");
+    let export = replica.export(test_deadline()).await.expect("it is exported");
     for number in 1..=4 {
-        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
-        replica.snapshot(soon()).await.expect("the snapshot is built");
+        replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
+        replica.snapshot(test_deadline()).await.expect("the snapshot is built");
     }
     let index = export.index();
     assert_eq!(export.copy_to(&mut io::sink()).expect("the data is intact").index, index);

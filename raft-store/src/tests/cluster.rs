@@ -8,12 +8,14 @@ use model_types::NodeId;
 use tokio::time::Instant;
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, leader_of, outgrow, soon, until, within};
+use super::test_cluster::{
+    TestCluster, leader_of, test_deadline, wait_until, within, write_until_purged_past,
+};
 use crate::{BarrierError, ProposeError, Replica, Role, TransferError};
 
 /// Waits until all replicas have applied `index`, and compares their digests.
-async fn agree(replicas: &[Replica], index: u64) {
-    until("all have applied it", || {
+async fn assert_converged(replicas: &[Replica], index: u64) {
+    wait_until("all have applied it", || {
         replicas.iter().all(|replica| replica.status().applied_index >= index)
     })
     .await;
@@ -26,28 +28,30 @@ async fn agree(replicas: &[Replica], index: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_the_leader_commits_all_replicas_hold() {
+async fn committed_entries_reach_all_replicas() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     let leader = &replicas[0];
     let mut last = 0;
     for number in 1..=20 {
-        let committed =
-            leader.propose(create_key(number), soon()).await.expect("the proposal commits");
+        let committed = leader
+            .propose(create_key(number), test_deadline())
+            .await
+            .expect("the proposal commits");
         assert!(committed.outcome.is_ok(), "{:?}", committed.outcome);
         assert!(committed.index > last);
         last = committed.index;
         assert!(leader.read(|view| has_key(view, number)), "what is answered is applied");
     }
-    assert!(leader.barrier(soon()).await.expect("the node is leader") >= last);
-    agree(&replicas, last).await;
+    assert!(leader.barrier(test_deadline()).await.expect("the node is leader") >= last);
+    assert_converged(&replicas, last).await;
     assert!(replicas[2].read(|view| has_key(view, 20)));
 
     let follower = &replicas[1];
-    let refused = follower.propose(create_key(99), soon()).await;
-    assert_eq!(refused, Err(ProposeError::NotLeader { leader: Some(NodeId(1)) }));
-    let refused = follower.barrier(soon()).await;
-    assert_eq!(refused, Err(BarrierError::NotLeader { leader: Some(NodeId(1)) }));
+    let rejected = follower.propose(create_key(99), test_deadline()).await;
+    assert_eq!(rejected, Err(ProposeError::NotLeader { leader: Some(NodeId(1)) }));
+    let rejected = follower.barrier(test_deadline()).await;
+    assert_eq!(rejected, Err(BarrierError::NotLeader { leader: Some(NodeId(1)) }));
     assert!(!follower.read(|view| has_key(view, 99)));
 
     let status = leader.status();
@@ -60,11 +64,11 @@ async fn what_the_leader_commits_all_replicas_hold() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_outlives_its_leader_and_takes_it_back() {
+async fn cluster_survives_leader_crash_and_rejoin() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
-    agree(&replicas, replicas[0].status().applied_index).await;
+    replicas[0].propose(create_key(1), test_deadline()).await.expect("the proposal commits");
+    assert_converged(&replicas, replicas[0].status().applied_index).await;
     drop(replicas);
 
     let killed = Instant::now();
@@ -72,14 +76,15 @@ async fn a_cluster_outlives_its_leader_and_takes_it_back() {
     let rest = [cluster.replica(2), cluster.replica(3)];
     let leader = leader_of(&rest).await;
     let election = killed.elapsed();
-    let committed = leader.propose(create_key(2), soon()).await.expect("the proposal commits");
+    let committed =
+        leader.propose(create_key(2), test_deadline()).await.expect("the proposal commits");
     println!("a new leader after {election:?}, a commit after {:?}", killed.elapsed());
     assert!(leader.read(|view| has_key(view, 1) && has_key(view, 2)));
 
-    let (back, report) = cluster.open(1).await.expect("the node restarts");
+    let (restarted, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, crate::RecoveryPath::Whole);
-    let all = [back, rest[0].clone(), rest[1].clone()];
-    agree(&all, committed.index).await;
+    let all = [restarted, rest[0].clone(), rest[1].clone()];
+    assert_converged(&all, committed.index).await;
 
     // Restart all three nodes from their disks.
     drop((all, rest, leader));
@@ -91,30 +96,34 @@ async fn a_cluster_outlives_its_leader_and_takes_it_back() {
         replicas.push(cluster.open(node).await.expect("the node restarts").0);
     }
     let leader = leader_of(&replicas).await;
-    assert!(leader.barrier(soon()).await.expect("the node is leader") >= committed.index);
+    assert!(leader.barrier(test_deadline()).await.expect("the node is leader") >= committed.index);
     assert!(leader.read(|view| has_key(view, 1) && has_key(view, 2)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_is_handed_over_when_asked_for() {
+async fn leadership_is_transferred_on_request() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    let committed = replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
-    agree(&replicas, committed.index).await;
+    let committed =
+        replicas[0].propose(create_key(1), test_deadline()).await.expect("the proposal commits");
+    assert_converged(&replicas, committed.index).await;
     let term = replicas[0].status().term;
-    replicas[0].transfer_leader(NodeId(3), soon()).await.expect("leadership is transferred");
-    let stale = replicas[0].propose_in_term(term, create_key(2), soon()).await;
+    replicas[0]
+        .transfer_leader(NodeId(3), test_deadline())
+        .await
+        .expect("leadership is transferred");
+    let stale = replicas[0].propose_in_term(term, create_key(2), test_deadline()).await;
     assert!(matches!(stale, Err(ProposeError::NotLeader { .. })), "{stale:?}");
     let leader = leader_of(&replicas).await;
     assert_eq!(leader.status().id, NodeId(3));
-    let stale = leader.propose_in_term(term, create_key(2), soon()).await;
+    let stale = leader.propose_in_term(term, create_key(2), test_deadline()).await;
     assert!(matches!(stale, Err(ProposeError::NotLeader { .. })), "decided in another term");
-    leader.propose(create_key(2), soon()).await.expect("the proposal commits");
+    leader.propose(create_key(2), test_deadline()).await.expect("the proposal commits");
     assert_eq!(*leader.watch_leader().borrow(), Some((leader.status().term, NodeId(3))),);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_cut_off_answers_unknown_and_proves_nothing() {
+async fn isolated_leader_reports_unknown_outcome_and_fails_barriers() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     cluster.isolate(1);
@@ -124,9 +133,9 @@ async fn a_leader_that_is_cut_off_answers_unknown_and_proves_nothing() {
     let moment = Instant::now() + Duration::from_millis(300);
     assert!(replicas[0].barrier(moment).await.is_err());
     let leader = leader_of(&replicas[1..]).await;
-    leader.propose(create_key(2), soon()).await.expect("the others go on");
+    leader.propose(create_key(2), test_deadline()).await.expect("the others go on");
     // The isolated leader's lease has expired, so it now rejects proposals without appending them.
-    let answer = replicas[0].propose(create_key(3), soon()).await;
+    let answer = replicas[0].propose(create_key(3), test_deadline()).await;
     assert_eq!(answer, Err(ProposeError::NotLeader { leader: None }));
 }
 
@@ -138,43 +147,50 @@ async fn a_member_far_behind_is_sent_a_snapshot() {
     let leader = &replicas[0];
     within(10, cluster.stop(3)).await;
     let before = leader.status().applied_index;
-    let number = outgrow(leader, leader, before).await;
+    let number = write_until_purged_past(leader, leader, before).await;
     assert!(leader.status().purged_index <= leader.status().durable_index);
 
-    let (back, _) = cluster.open(3).await.expect("the node restarts");
-    let last = leader.propose(create_key(number + 1), soon()).await.expect("the proposal commits");
-    agree(&[leader.clone(), replicas[1].clone(), back.clone()], last.index).await;
-    assert!(back.status().snapshot_index > before, "{:?}", back.status());
-    assert!(back.read(|view| has_key(view, 1) && has_key(view, number + 1)));
+    let (restarted, _) = cluster.open(3).await.expect("the node restarts");
+    let last = leader
+        .propose(create_key(number + 1), test_deadline())
+        .await
+        .expect("the proposal commits");
+    assert_converged(&[leader.clone(), replicas[1].clone(), restarted.clone()], last.index).await;
+    assert!(restarted.status().snapshot_index > before, "{:?}", restarted.status());
+    assert!(restarted.read(|view| has_key(view, 1) && has_key(view, number + 1)));
 
     // The installed snapshot survives a restart of the follower.
-    drop(back);
+    drop(restarted);
     within(10, cluster.stop(3)).await;
-    let (back, report) = cluster.open(3).await.expect("it comes back again");
+    let (restarted, report) = cluster.open(3).await.expect("it comes back again");
     assert_eq!(report.path, crate::RecoveryPath::Whole);
-    agree(&[leader.clone(), back], last.index).await;
+    assert_converged(&[leader.clone(), restarted], last.index).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_removed_member_has_no_say() {
+async fn removed_member_is_neither_voter_nor_learner() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    replicas[0].remove(NodeId(3), soon()).await.expect("it is removed");
+    replicas[0].remove(NodeId(3), test_deadline()).await.expect("it is removed");
     let status = replicas[0].status();
     assert_eq!(status.voters, [BTreeSet::from([NodeId(1), NodeId(2)])]);
     assert!(status.learners.is_empty());
-    replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
+    replicas[0].propose(create_key(1), test_deadline()).await.expect("the proposal commits");
 }
 
 /// A restarted leader must not lead in the same term again. It may have lost entries that followers
 /// hold, and would write different ones with the same term and index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_led_and_was_killed_leads_no_more_in_that_term() {
+async fn restarted_leader_needs_a_new_term() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     for number in 1..=3 {
         let term = leader_of(&[cluster.replica(1)]).await.status().term;
-        cluster.replica(1).propose(create_key(number), soon()).await.expect("the proposal commits");
+        cluster
+            .replica(1)
+            .propose(create_key(number), test_deadline())
+            .await
+            .expect("the proposal commits");
         cluster.kill(1);
         let (again, _) = cluster.open(1).await.expect("the node restarts");
         let leader = leader_of(&[again]).await;
@@ -186,27 +202,29 @@ async fn who_led_and_was_killed_leads_no_more_in_that_term() {
 /// A silent leader must be reported as unknown, although openraft keeps reporting it until a new
 /// one is elected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_not_heard_is_none() {
+async fn silent_leader_is_reported_as_unknown() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     let led = |replica: &Replica| replica.watch_leader().borrow().map(|(_, leader)| leader);
-    until("all know the leader", || replicas.iter().all(|it| led(it) == Some(NodeId(1)))).await;
+    wait_until("all know the leader", || replicas.iter().all(|it| led(it) == Some(NodeId(1))))
+        .await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(replicas.iter().all(|it| led(it) == Some(NodeId(1))), "it is heard all the time");
 
     // Disable elections on both followers, so that openraft keeps reporting the dead leader.
-    replicas[1].may_campaign(false);
-    replicas[2].may_campaign(false);
+    replicas[1].set_may_campaign(false);
+    replicas[2].set_may_campaign(false);
     cluster.kill(1);
-    until("its followers notice", || replicas[1..].iter().all(|it| led(it).is_none())).await;
-    assert!(replicas[1].was_led_within(Duration::from_mins(1)));
-    until("it is long ago", || !replicas[1].was_led_within(Duration::from_secs(1))).await;
+    wait_until("its followers notice", || replicas[1..].iter().all(|it| led(it).is_none())).await;
+    assert!(replicas[1].had_leader_within(Duration::from_mins(1)));
+    wait_until("it is long ago", || !replicas[1].had_leader_within(Duration::from_secs(1))).await;
 
-    replicas[1].may_campaign(true);
-    until("the next one leads", || replicas[1..].iter().all(|it| led(it) == Some(NodeId(2)))).await;
-    assert!(replicas[2].was_led_within(Duration::from_secs(1)));
+    replicas[1].set_may_campaign(true);
+    wait_until("the next one leads", || replicas[1..].iter().all(|it| led(it) == Some(NodeId(2))))
+        .await;
+    assert!(replicas[2].had_leader_within(Duration::from_secs(1)));
     cluster.kill(3);
-    until("it finds no quorum", || led(&replicas[1]).is_none()).await;
+    wait_until("it finds no quorum", || led(&replicas[1]).is_none()).await;
 }
 
 /// The old leader must reclaim leadership by itself: the transfer target is dead, and elections are
@@ -215,22 +233,23 @@ async fn a_leader_that_is_not_heard_is_none() {
 async fn a_transfer_that_fails_leaves_a_leader() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    let committed = replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
-    agree(&replicas, committed.index).await;
-    replicas[2].may_campaign(false);
+    let committed =
+        replicas[0].propose(create_key(1), test_deadline()).await.expect("the proposal commits");
+    assert_converged(&replicas, committed.index).await;
+    replicas[2].set_may_campaign(false);
     cluster.kill(2);
     let began = Instant::now();
-    let handed = replicas[0].transfer_leader(NodeId(2), soon()).await;
+    let handed = replicas[0].transfer_leader(NodeId(2), test_deadline()).await;
     assert_eq!(handed, Err(TransferError::Timeout));
     let left = [replicas[0].clone(), replicas[2].clone()];
     let leader = leader_of(&left).await;
-    leader.propose(create_key(2), soon()).await.expect("the proposal commits");
+    leader.propose(create_key(2), test_deadline()).await.expect("the proposal commits");
     println!("a commit {:?} after the transfer began", began.elapsed());
     // The target is now known to be unreachable, so a second transfer fails without changing the
     // term.
     let term = leader.status().term;
-    let handed = leader.transfer_leader(NodeId(2), soon()).await;
+    let handed = leader.transfer_leader(NodeId(2), test_deadline()).await;
     assert_eq!(handed, Err(TransferError::Timeout));
     assert_eq!(leader.status().term, term);
-    leader.propose(create_key(3), soon()).await.expect("it leads on");
+    leader.propose(create_key(3), test_deadline()).await.expect("it leads on");
 }

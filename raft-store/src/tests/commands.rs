@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    Authority, Change, Command, CreateKey, DisableKey, Initialise, Member, NewEpoch, Principal,
-    Standing, SwitchFormat, Target, Token, Traits, Wrapped,
+    Authority, Change, Command, CreateKey, DisableKey, Initialise, KeyChangeTarget, KeyTraits,
+    Member, MembershipState, NewEpoch, Principal, SwitchFormat, Token, WrappedMaterial,
 };
 use model_types::{
     Algorithm, ClusterId, Epoch, KekId, KeyId, KeyName, Lineage, MemberRole, Namespace, NodeId,
@@ -48,7 +48,7 @@ pub(crate) fn initialise() -> Command {
             peer_address: "127.0.0.1:2".into(),
             zone: None,
             role: MemberRole::Voter,
-            standing: Standing::Admitted,
+            standing: MembershipState::Admitted,
             joined_at: Time::default(),
         },
         epoch: NewEpoch {
@@ -87,7 +87,8 @@ pub(super) fn create_key(number: u64) -> Command {
 
 /// Builds a command that disables the key created by [`create_key`] with the same number.
 pub(super) fn disable_key(number: u64) -> Command {
-    let target = Target { namespace: Namespace::default(), name: key_name(number), revision: None };
+    let target =
+        KeyChangeTarget { namespace: Namespace::default(), name: key_name(number), revision: None };
     command(number | 1 << 40, Change::from(DisableKey { target }))
 }
 
@@ -105,9 +106,9 @@ fn new_key(number: u64, namespace: Namespace, name: KeyName) -> CreateKey {
         description: "d".repeat(200),
         labels: BTreeMap::new(),
         rotation_period: None,
-        traits: Traits::default(),
+        traits: KeyTraits::default(),
         deletion_protection: false,
-        wrapped: Wrapped { epoch: Epoch(1), blob: vec![5; 100] },
+        wrapped: WrappedMaterial { epoch: Epoch(1), blob: vec![5; 100] },
     }
 }
 

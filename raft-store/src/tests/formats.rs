@@ -13,8 +13,8 @@ use model::{FORMAT, FORMAT_OLDEST, view};
 use model_types::NodeId;
 
 use super::commands::{create_key, has_key, switch_format};
-use super::test_cluster::{TestCluster, listed, soon, until, within};
-use crate::fatal::Fatal;
+use super::test_cluster::{TestCluster, files_with_suffix, test_deadline, wait_until, within};
+use crate::fatal::FatalSignal;
 use crate::{Config, OpenError, RecoveryPath, recovery};
 
 const KEYS: u64 = 30;
@@ -58,12 +58,15 @@ async fn the_golden_directories_are_written() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     if FORMAT > FORMAT_OLDEST {
-        replica.propose(switch_format(FORMAT), soon()).await.expect("the proposal commits");
+        replica
+            .propose(switch_format(FORMAT), test_deadline())
+            .await
+            .expect("the proposal commits");
     }
     for number in 1..=KEYS {
-        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+        replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
         if number == KEYS / 2 {
-            replica.snapshot(soon()).await.expect("the snapshot is built");
+            replica.snapshot(test_deadline()).await.expect("the snapshot is built");
         }
     }
     let line = format!("{FORMAT} {}", replica.status().state_digest.value);
@@ -82,7 +85,7 @@ async fn the_golden_directories_are_written() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_directories_of_every_format_are_gone_on_from() {
+async fn directories_of_every_format_open_and_accept_writes() {
     for (format, digest) in digests() {
         for lost in [None, Some("state")] {
             let mut cluster = cluster_of(format);
@@ -93,15 +96,21 @@ async fn the_directories_of_every_format_are_gone_on_from() {
             let path =
                 if lost.is_some() { RecoveryPath::FromSnapshot } else { RecoveryPath::Whole };
             assert_eq!(report.path, path, "format {format}");
-            until("it leads", || replica.status().leader == Some(NodeId(1))).await;
-            replica.barrier(soon()).await.expect("the node is leader");
+            wait_until("it leads", || replica.status().leader == Some(NodeId(1))).await;
+            replica.barrier(test_deadline()).await.expect("the node is leader");
             assert_eq!(replica.status().state_digest.value, digest, "format {format}");
             assert!(replica.read(|view| (1..=KEYS).all(|number| has_key(view, number))));
             let found = replica.read(|view| view::cluster(view).expect("read succeeds"));
             assert_eq!(found.expect("there is a cluster").format, format);
             // The old data directory can be upgraded to the newest format and accepts writes.
-            replica.propose(switch_format(FORMAT), soon()).await.expect("the proposal commits");
-            replica.propose(create_key(KEYS + 1), soon()).await.expect("the proposal commits");
+            replica
+                .propose(switch_format(FORMAT), test_deadline())
+                .await
+                .expect("the proposal commits");
+            replica
+                .propose(create_key(KEYS + 1), test_deadline())
+                .await
+                .expect("the proposal commits");
             assert!(replica.read(|view| has_key(view, KEYS + 1)));
             drop(replica);
             within(10, cluster.stop(1)).await;
@@ -126,7 +135,7 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
         (
             "snapshots",
             |dir| {
-                let file = listed(&dir.join("snapshots"), ".snapshot").swap_remove(0);
+                let file = files_with_suffix(&dir.join("snapshots"), ".snapshot").swap_remove(0);
                 let mut bytes = fs::read(&file).expect("read succeeds");
                 bytes[6..8].copy_from_slice(b"99");
                 fs::write(file, bytes).expect("write succeeds");
@@ -136,7 +145,7 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
         (
             "log",
             |dir| {
-                let file = listed(&dir.join("log"), ".wal").swap_remove(0);
+                let file = files_with_suffix(&dir.join("log"), ".wal").swap_remove(0);
                 let mut bytes = fs::read(&file).expect("read succeeds");
                 bytes[8..12].copy_from_slice(&99_u32.to_le_bytes());
                 bytes[12..16].fill(0);
@@ -152,8 +161,8 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
         change(&cluster.dir(1));
         let part = cluster.dir(1).join(part);
         let before = listing(&part);
-        let Err(refused) = cluster.open(1).await else { panic!("{part:?}: it opened") };
-        assert!(refused.to_string().contains(expected), "{part:?}: {refused}");
+        let Err(rejected) = cluster.open(1).await else { panic!("{part:?}: it opened") };
+        assert!(rejected.to_string().contains(expected), "{part:?}: {rejected}");
         assert_eq!(listing(&part), before, "it is left alone");
     }
 }
@@ -162,18 +171,19 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
 fn a_state_of_a_newer_format_is_refused() {
     let cluster = cluster_of(FORMAT_OLDEST);
     let config = cluster.config(1);
-    let opened = recovery::open(&config, &Fatal::new(), &recovery::no_peers).expect("it opens");
+    let opened =
+        recovery::open(&config, &FatalSignal::new(), &recovery::no_peers).expect("it opens");
     let cluster = opened.store.read(|view| view::cluster(view)).expect("read succeeds");
     let newer = model::Cluster { format: 99, ..cluster.expect("there is one") };
     let changes = [(vec![17], Some(trust::encode(&newer)))].into();
-    opened.store.commit(changes, opened.store.note()).expect("it is made");
+    opened.store.commit(changes, opened.store.meta()).expect("it is made");
     opened.store.flush_now().expect("write succeeds");
     opened.store.close();
     drop(opened);
     for (format_max, found) in [(FORMAT, 99), (98, 99)] {
         let config = Config { format_max, ..config.clone() };
-        let refused = recovery::open(&config, &Fatal::new(), &recovery::no_peers).err();
-        let Some(OpenError::Format { newer, .. }) = refused else { panic!("{refused:?}") };
+        let rejected = recovery::open(&config, &FatalSignal::new(), &recovery::no_peers).err();
+        let Some(OpenError::Format { newer, .. }) = rejected else { panic!("{rejected:?}") };
         assert_eq!((newer.found, newer.most), (found, format_max));
     }
 }
@@ -185,11 +195,11 @@ async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
     let mut cluster = TestCluster::new(3);
     cluster.adjust = |config| config.format_max = if config.node == NodeId(3) { 1 } else { FORMAT };
     let replicas = cluster.form().await;
-    replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
-    replicas[0].propose(switch_format(2), soon()).await.expect("the proposal commits");
+    replicas[0].propose(create_key(1), test_deadline()).await.expect("the proposal commits");
+    replicas[0].propose(switch_format(2), test_deadline()).await.expect("the proposal commits");
     let why = within(10, replicas[2].fatal()).await;
     assert!(why.contains("format 2 is in force, this node reads up to format 1"), "{why}");
-    replicas[0].propose(create_key(2), soon()).await.expect("the others go on");
+    replicas[0].propose(create_key(2), test_deadline()).await.expect("the others go on");
     assert!(!replicas[2].read(|view| has_key(view, 2)));
     let applied = replicas[0].status().applied_index;
     drop(replicas);
@@ -197,7 +207,7 @@ async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
 
     cluster.adjust = |_| {};
     let (replica, _) = cluster.open(3).await.expect("the node restarts");
-    until("it has what the others have", || replica.status().applied_index >= applied).await;
+    wait_until("it has what the others have", || replica.status().applied_index >= applied).await;
     let (ours, theirs) = (replica.status(), cluster.replica(1).status());
     assert_eq!(ours.state_digest.value, theirs.state_digest.value);
 }

@@ -10,10 +10,10 @@ use openraft::raft::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::consensus::messages::{Leads, Message, Offer, SnapshotHeader};
-use crate::fencing::promises::Promised;
+use crate::consensus::messages::{LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer};
+use crate::fencing::promises::PeerPromises;
 use crate::types::TypeConfig;
-use crate::{Storage, storage::codec};
+use crate::{DiskStatus, storage::codec};
 
 struct Postcard;
 
@@ -31,17 +31,21 @@ impl Codec for Postcard {
 fn raft_messages_match_the_golden_file() {
     let mut suite = Suite::<Postcard>::default();
 
-    suite.message::<Message>("request");
-    assert_eq!(golden::variant_count::<Message>(), 10, "add the response of the new request below");
+    suite.message::<RaftMessage>("request");
+    assert_eq!(
+        golden::variant_count::<RaftMessage>(),
+        10,
+        "add the response of the new request below"
+    );
     // A pre-vote has the same response as a vote. A part of a snapshot is returned as raw bytes.
     suite.message::<AppendEntriesResponse<TypeConfig>>("append.response");
     suite.message::<VoteResponse<TypeConfig>>("vote.response");
     suite.message::<TransferLeaderResponse<TypeConfig>>("transfer_leader.response");
-    suite.message::<Storage>("storage.response");
-    suite.message::<Promised>("get_promises.response");
+    suite.message::<DiskStatus>("storage.response");
+    suite.message::<PeerPromises>("get_promises.response");
     suite.message::<bool>("check_promises.response");
-    suite.message::<Option<Offer>>("snapshot_offer.response");
-    suite.message::<Leads>("confirm_leader.response");
+    suite.message::<Option<SnapshotOffer>>("snapshot_offer.response");
+    suite.message::<LeaderConfirmation>("confirm_leader.response");
 
     suite.message::<SnapshotHeader>("snapshot.header");
     suite.message::<SnapshotResponse<TypeConfig>>("snapshot.response");

@@ -6,15 +6,15 @@ use model::{Change, Command, Receipt};
 use model_types::{NodeId, OperationId};
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, leader_of, soon, until, within};
+use super::test_cluster::{TestCluster, leader_of, test_deadline, wait_until, within};
 use crate::Subscriber;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replicas_elect_a_leader_and_commit_in_memory() {
     let mut cluster = TestCluster::in_memory(3);
     let replicas = cluster.form().await;
-    replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
-    until("all have applied it", || {
+    replicas[0].propose(create_key(1), test_deadline()).await.expect("the proposal commits");
+    wait_until("all have applied it", || {
         replicas.iter().all(|replica| replica.read(|view| has_key(view, 1)))
     })
     .await;
@@ -24,11 +24,12 @@ async fn replicas_elect_a_leader_and_commit_in_memory() {
     let rest = [cluster.replica(2), cluster.replica(3)];
     let leader = leader_of(&rest).await;
     assert_ne!(leader.status().id, NodeId(1));
-    let committed = leader.propose(create_key(2), soon()).await.expect("the proposal commits");
+    let committed =
+        leader.propose(create_key(2), test_deadline()).await.expect("the proposal commits");
 
     // After its restart, node 1 receives the entries that it missed.
     let (first, _) = cluster.open(1).await.expect("the node restarts");
-    until("it has caught up", || first.status().applied_index >= committed.index).await;
+    wait_until("it has caught up", || first.status().applied_index >= committed.index).await;
     assert!(first.read(|view| has_key(view, 1) && has_key(view, 2)));
     drop((first, rest, leader));
     for node in 1..=3 {
@@ -38,9 +39,9 @@ async fn replicas_elect_a_leader_and_commit_in_memory() {
 
 /// A subscriber that records the name of each applied change.
 #[derive(Default)]
-struct Witness(Mutex<Vec<&'static str>>);
+struct RecordingSubscriber(Mutex<Vec<&'static str>>);
 
-impl Subscriber for Witness {
+impl Subscriber for RecordingSubscriber {
     fn applied(&self, change: &Change, _: &Receipt) {
         self.0.lock().expect("no panic").push(change.name());
     }
@@ -49,25 +50,25 @@ impl Subscriber for Witness {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_replica_tells_its_subscribers_what_was_applied() {
+async fn every_replica_notifies_its_subscribers() {
     let mut cluster = TestCluster::in_memory(3);
     let replicas = cluster.form().await;
-    let witnesses = [(); 3].map(|()| Arc::new(Witness::default()));
-    for (replica, witness) in replicas.iter().zip(&witnesses) {
-        replica.subscribe(witness.clone());
+    let subscribers = [(); 3].map(|()| Arc::new(RecordingSubscriber::default()));
+    for (replica, subscriber) in replicas.iter().zip(&subscribers) {
+        replica.subscribe(subscriber.clone());
     }
     // Subscribers must not hear of the second command (a deduplicated retry) or the third (a
     // duplicate key name).
     let taken = Command { operation: OperationId([9; 16]), ..create_key(1) };
     for command in [create_key(1), create_key(1), taken, create_key(2)] {
-        let _ = replicas[0].propose(command, soon()).await.expect("the proposal commits");
+        let _ = replicas[0].propose(command, test_deadline()).await.expect("the proposal commits");
     }
-    until("all are told", || {
-        witnesses.iter().all(|witness| witness.0.lock().expect("no panic").len() >= 2)
+    wait_until("all are told", || {
+        subscribers.iter().all(|subscriber| subscriber.0.lock().expect("no panic").len() >= 2)
     })
     .await;
-    for witness in &witnesses {
-        assert_eq!(*witness.0.lock().expect("no panic"), ["CreateKey", "CreateKey"]);
+    for subscriber in &subscribers {
+        assert_eq!(*subscriber.0.lock().expect("no panic"), ["CreateKey", "CreateKey"]);
     }
     drop(replicas);
     for node in 1..=3 {

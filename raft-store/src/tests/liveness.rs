@@ -8,41 +8,43 @@ use openraft::{EntryPayload, Membership};
 use tokio::time::sleep;
 
 use super::commands::create_key;
-use super::test_cluster::{TestCluster, leader_of, outgrow, soon, until, within};
+use super::test_cluster::{
+    TestCluster, leader_of, test_deadline, wait_until, within, write_until_purged_past,
+};
 
 /// One of five nodes is dead, and the leader reaches only one follower. The three connected
 /// followers must elect a new leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_without_a_quorum_does_not_bar_another_one() {
+async fn leader_without_quorum_does_not_block_elections() {
     let mut cluster = TestCluster::new(5);
     let replicas = cluster.form().await;
     cluster.kill(5);
     cluster.cut(1, 3);
     cluster.cut(1, 4);
     let leader = leader_of(&replicas[1..4]).await;
-    leader.propose(create_key(1), soon()).await.expect("a majority holds it");
+    leader.propose(create_key(1), test_deadline()).await.expect("a majority holds it");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_of_the_members_that_was_cut_off_is_completed() {
+async fn interrupted_membership_change_is_completed() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     let joint = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2])];
     let joint = Membership::new(joint, BTreeSet::from([1, 2, 3])).expect("it has its voters");
     let appended = replicas[0].0.raft.append_membership(joint, EntryPayload::Blank, []).await;
     appended.expect("the leader takes it");
-    until("it is joint no more", || {
+    wait_until("it is joint no more", || {
         let voters = replicas[0].status().voters;
         voters == [BTreeSet::from([NodeId(1), NodeId(2)])]
     })
     .await;
     // A further membership change now succeeds.
     let all = [1, 2, 3].map(NodeId).into();
-    replicas[0].set_voters(all, soon()).await.expect("they vote again");
+    replicas[0].set_voters(all, test_deadline()).await.expect("they vote again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_panic_in_raft_is_no_quiet_end() {
+async fn raft_panic_is_fatal() {
     let mut cluster = TestCluster::new(1);
     let replicas = cluster.form().await;
     let panics = replicas[0].0.raft.with_raft_state(|_| -> () { panic!("as if it had a fault") });
@@ -61,27 +63,30 @@ async fn members_far_apart_serve_after_a_rest() {
         cluster.delay(Duration::from_millis(round_trip));
         // The added latency may have caused an election, so look up the leader again.
         let leader = leader_of(&replicas).await;
-        leader.propose(create_key(2 * round), soon()).await.expect("the proposal commits");
+        leader.propose(create_key(2 * round), test_deadline()).await.expect("the proposal commits");
         for _ in 0..3 {
             sleep(Duration::from_secs(1)).await;
-            let at = || soon() - Duration::from_secs(18);
+            let at = || test_deadline() - Duration::from_secs(18);
             let leader = leader_of(&replicas).await;
             leader.barrier(at()).await.unwrap_or_else(|error| panic!("{round_trip} ms: {error}"));
         }
         let leader = leader_of(&replicas).await;
-        leader.propose(create_key(2 * round + 1), soon()).await.expect("the proposal commits");
+        leader
+            .propose(create_key(2 * round + 1), test_deadline())
+            .await
+            .expect("the proposal commits");
     }
 }
 
 /// A slow but responsive follower must not keep the leader from purging its log. Unlike a dead one,
 /// it is not switched to a snapshot by openraft.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_slow_member_keeps_no_log_on_the_leaders_disk() {
+async fn slow_follower_does_not_block_log_purge() {
     let mut cluster = TestCluster::new(3);
     cluster.adjust = |config| config.snapshot_log_bytes = 16 << 10;
     let replicas = cluster.form().await;
     cluster.delay_to(3, Duration::from_millis(800));
     let leader = leader_of(&replicas[..2]).await;
     let far = leader.status().last_log_index + 500;
-    outgrow(&leader, &leader, far).await;
+    write_until_purged_past(&leader, &leader, far).await;
 }

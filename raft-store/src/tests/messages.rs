@@ -15,8 +15,10 @@ use openraft::raft::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::consensus::messages::{Leads, Message, Offer, Part, SnapshotHeader};
-use crate::fencing::promises::Promised;
+use crate::consensus::messages::{
+    LeaderConfirmation, RaftMessage, SnapshotHeader, SnapshotOffer, SnapshotPart,
+};
+use crate::fencing::promises::PeerPromises;
 use crate::storage::codec::{decode, encode};
 use crate::types::{
     Entry, LogId, Membership, Payload, Proposal, SnapshotMeta, TypeConfig, Vote, log_id,
@@ -40,11 +42,11 @@ fn meta() -> SnapshotMeta {
     SnapshotMeta { last_log_id: last(), last_membership: Membership::new(last(), members()) }
 }
 
-fn promised() -> Promised {
-    Promised { vote: Some(vote()), accepted: Some((vote(), log_id(7, 300))), held: last() }
+fn promised() -> PeerPromises {
+    PeerPromises { vote: Some(vote()), accepted: Some((vote(), log_id(7, 300))), held: last() }
 }
 
-fn requests() -> Vec<(&'static str, Message)> {
+fn requests() -> Vec<(&'static str, RaftMessage)> {
     let entry = |index, payload| Entry { log_id: log_id(7, index), payload };
     let entries = vec![
         entry(301, Payload::Blank),
@@ -64,33 +66,33 @@ fn requests() -> Vec<(&'static str, Message)> {
     };
     let transfer = TransferLeaderRequest::new(vote(), 3, last());
     let all = vec![
-        Message::Append(append),
-        Message::Vote(ask(false)),
-        Message::Vote(ask(true)),
-        Message::PreVote(ask(false)),
-        Message::TransferLeader(transfer),
-        Message::Storage,
-        Message::Promised,
-        Message::Remind(promised()),
-        Message::Offer,
-        Message::Part(Part { snapshot: last(), offset: 1 << 20 }),
-        Message::Leads,
+        RaftMessage::Append(append),
+        RaftMessage::Vote(ask(false)),
+        RaftMessage::Vote(ask(true)),
+        RaftMessage::PreVote(ask(false)),
+        RaftMessage::TransferLeader(transfer),
+        RaftMessage::Storage,
+        RaftMessage::Promised,
+        RaftMessage::CheckPromises(promised()),
+        RaftMessage::SnapshotOffer,
+        RaftMessage::SnapshotPart(SnapshotPart { snapshot: last(), offset: 1 << 20 }),
+        RaftMessage::LeaderConfirmation,
     ];
     // This match is exhaustive so that a new variant fails to compile here. Add a sample for it
     // above.
-    let named = |message: Message| {
+    let named = |message: RaftMessage| {
         let name = match &message {
-            Message::Append(_) => "append",
-            Message::Vote(request) if request.leadership_transfer => "vote-transfer",
-            Message::Vote(_) => "vote",
-            Message::PreVote(_) => "pre-vote",
-            Message::TransferLeader(_) => "transfer-leader",
-            Message::Storage => "storage",
-            Message::Promised => "promised",
-            Message::Remind(_) => "remind",
-            Message::Offer => "offer",
-            Message::Part(_) => "part",
-            Message::Leads => "leads",
+            RaftMessage::Append(_) => "append",
+            RaftMessage::Vote(request) if request.leadership_transfer => "vote-transfer",
+            RaftMessage::Vote(_) => "vote",
+            RaftMessage::PreVote(_) => "pre-vote",
+            RaftMessage::TransferLeader(_) => "transfer-leader",
+            RaftMessage::Storage => "storage",
+            RaftMessage::Promised => "promised",
+            RaftMessage::CheckPromises(_) => "remind",
+            RaftMessage::SnapshotOffer => "offer",
+            RaftMessage::SnapshotPart(_) => "part",
+            RaftMessage::LeaderConfirmation => "leads",
         };
         (name, message)
     };
@@ -115,10 +117,10 @@ fn all() -> Vec<(String, Vec<u8>)> {
         ("voted", bytes(&VoteResponse::<TypeConfig>::new(vote(), last(), true))),
         ("snapshot-installed", bytes(&SnapshotResponse::<TypeConfig>::new(vote()))),
         ("promised-told", bytes(&promised())),
-        ("offered", bytes(&Some(Offer { meta: meta(), bytes: 4096 }))),
+        ("offered", bytes(&Some(SnapshotOffer { meta: meta(), bytes: 4096 }))),
         (
             "leads-told",
-            bytes(&Leads {
+            bytes(&LeaderConfirmation {
                 vote: vote(),
                 last: log_id(3, 9),
                 voters: vec![model_types::NodeId(1)],

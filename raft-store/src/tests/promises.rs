@@ -8,22 +8,27 @@ use model_types::NodeId;
 use tokio::time::Instant;
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, commits, copy, doubted_by, leader_of, soon, until, within};
+use super::test_cluster::{
+    TestCluster, commit_with_retry, copy, fenced_by, leader_of, test_deadline, wait_until, within,
+};
 use crate::{OpenError, ProposeError, Replica};
 
 /// Creates these keys and waits until the third member has applied them.
 async fn write(leader: &Replica, third: &Replica, keys: std::ops::RangeInclusive<u64>) {
     let mut index = 0;
     for number in keys {
-        index =
-            leader.propose(create_key(number), soon()).await.expect("the proposal commits").index;
+        index = leader
+            .propose(create_key(number), test_deadline())
+            .await
+            .expect("the proposal commits")
+            .index;
     }
-    until("the third has applied it", || third.status().applied_index >= index).await;
+    wait_until("the third has applied it", || third.status().applied_index >= index).await;
 }
 
 /// Forms a three-node cluster, copies node 3's directory, lets node 3 acknowledge more entries, and
 /// stops it.
-async fn put_back(cluster: &mut TestCluster) -> Vec<Replica> {
+async fn cluster_with_stale_copy(cluster: &mut TestCluster) -> Vec<Replica> {
     let mut replicas = cluster.form().await;
     write(&replicas[0], &replicas[2], 1..=5).await;
     replicas.pop();
@@ -42,49 +47,52 @@ fn replace(there: &Path, by: &Path) {
     copy(by, there);
 }
 
-fn went_back(refused: Option<OpenError>, who: &str) {
-    let Some(OpenError::WentBack { knows, what }) = refused else {
-        panic!("it was to be refused, not: {refused:?}");
+fn assert_rolled_back(rejected: Option<OpenError>, who: &str) {
+    let Some(OpenError::RolledBack { knows, what }) = rejected else {
+        panic!("it was to be refused, not: {rejected:?}");
     };
     println!("{knows}: {what}");
     assert!(who.is_empty() || knows == who, "{knows}: {what}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_put_back_to_an_older_copy_gets_back_what_it_lost() {
+async fn rolled_back_member_recovers_lost_entries() {
     let mut cluster = TestCluster::new(3);
-    let replicas = put_back(&mut cluster).await;
+    let replicas = cluster_with_stale_copy(&mut cluster).await;
     let older = cluster.dir(3).with_extension("older");
 
     // Roll back only the log. The node detects this itself, because its state is ahead of the log.
     replace(&cluster.dir(3).join("log"), &older.join("log"));
-    went_back(cluster.open(3).await.err(), "its own state");
+    assert_rolled_back(cluster.open(3).await.err(), "its own state");
 
     // Roll back the whole directory. Only the leader's record of acknowledgements reveals this.
     replace(&cluster.dir(3), &older);
     let (third, report) = cluster.open(3).await.expect("one word does not end it");
     assert_eq!(report.compared_with, [NodeId(1), NodeId(2)]);
     assert_eq!(report.doubted_by, Some(NodeId(1)));
-    until("the fence is lifted", || doubted_by(&third).is_none()).await;
+    wait_until("the fence is lifted", || fenced_by(&third).is_none()).await;
     assert!(third.read(|view| has_key(view, 10)), "it takes part with less than it promised");
     within(10, cluster.stop(2)).await;
-    commits(&[replicas[0].clone(), third], 11).await;
+    commit_with_retry(&[replicas[0].clone(), third], 11).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn on_the_word_of_two_members_it_does_not_start() {
+async fn startup_fails_if_two_peers_report_a_loss() {
     let mut cluster = TestCluster::new(3);
-    let replicas = put_back(&mut cluster).await;
+    let replicas = cluster_with_stale_copy(&mut cluster).await;
     let (third, _) = cluster.open(3).await.expect("the node restarts");
-    replicas[0].transfer_leader(NodeId(2), soon()).await.expect("leadership is transferred");
+    replicas[0]
+        .transfer_leader(NodeId(2), test_deadline())
+        .await
+        .expect("leadership is transferred");
     write(&leader_of(&replicas).await, &third, 11..=12).await;
     drop(third);
     within(10, cluster.stop(3)).await;
     let newer = cluster.dir(3).with_extension("newer");
     copy(&cluster.dir(3), &newer);
     replace(&cluster.dir(3), &cluster.dir(3).with_extension("older"));
-    went_back(cluster.open(3).await.err(), "Node 1 says so, and node 2");
-    went_back(cluster.open(3).await.err(), "Node 1 says so, and node 2");
+    assert_rolled_back(cluster.open(3).await.err(), "Node 1 says so, and node 2");
+    assert_rolled_back(cluster.open(3).await.err(), "Node 1 says so, and node 2");
 
     // The node starts normally once its up-to-date directory is restored.
     replace(&cluster.dir(3), &newer);
@@ -94,7 +102,7 @@ async fn on_the_word_of_two_members_it_does_not_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_forgotten_vote_is_remembered_by_whom_it_elected() {
+async fn lost_vote_is_reported_by_the_leader_it_elected() {
     let mut cluster = TestCluster::new(3);
     cluster.form().await;
     within(10, cluster.stop(3)).await;
@@ -102,7 +110,7 @@ async fn a_forgotten_vote_is_remembered_by_whom_it_elected() {
     copy(&cluster.dir(3), &older);
     cluster.open(3).await.expect("the node restarts");
     // With node 1 dead, node 2 needs node 3's vote to become leader.
-    cluster.replica(3).may_campaign(false);
+    cluster.replica(3).set_may_campaign(false);
     cluster.kill(1);
     let second = [cluster.replica(2)];
     leader_of(&second).await;
@@ -112,31 +120,32 @@ async fn a_forgotten_vote_is_remembered_by_whom_it_elected() {
 
     // The node stays fenced after a restart, even if no peer repeats the data-loss report.
     cluster.kill(3);
-    cluster.hide(true);
+    cluster.hide_members(true);
     assert_eq!(cluster.open(3).await.expect("it starts").1.doubted_by, Some(NodeId(2)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_nobody_warned_is_fenced_by_the_leader_and_told() {
+async fn leader_fences_a_rollback_missed_at_startup() {
     let mut cluster = TestCluster::new(3);
-    let replicas = put_back(&mut cluster).await;
+    let replicas = cluster_with_stale_copy(&mut cluster).await;
     let leader = leader_of(&replicas).await;
     within(10, cluster.stop(2)).await;
     let older = cluster.dir(3).with_extension("older");
     replace(&cluster.dir(3), &older);
-    cluster.hide(true);
+    cluster.hide_members(true);
     let (third, report) = cluster.open(3).await.expect("nobody tells it");
-    cluster.hide(false);
+    cluster.hide_members(false);
     assert_eq!(report.compared_with, []);
-    until("it is told", || doubted_by(&third) == Some(1)).await;
+    wait_until("it is told", || fenced_by(&third) == Some(1)).await;
 
     let moment = Instant::now() + Duration::from_millis(500);
     let alone = leader.propose(create_key(21), moment).await;
     assert!(!matches!(alone, Ok(_) | Err(ProposeError::Stopped)), "{alone:?}");
     assert!(leader.barrier(Instant::now() + Duration::from_millis(500)).await.is_err());
-    assert_eq!(doubted_by(&third), Some(1), "the second member was not asked");
+    assert_eq!(fenced_by(&third), Some(1), "the second member was not asked");
 
-    assert_eq!(third.end_doubt().await.expect("it runs"), Some(NodeId(1)));
-    commits(&[leader, third.clone()], 22).await;
-    until("it has all again", || third.read(|view| has_key(view, 10) && has_key(view, 22))).await;
+    assert_eq!(third.lift_fence().await.expect("it runs"), Some(NodeId(1)));
+    commit_with_retry(&[leader, third.clone()], 22).await;
+    wait_until("it has all again", || third.read(|view| has_key(view, 10) && has_key(view, 22)))
+        .await;
 }

@@ -6,26 +6,29 @@ use std::path::{Path, PathBuf};
 use model_types::NodeId;
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, copy, listed, outgrow, soon, until, within};
+use super::test_cluster::{
+    TestCluster, copy, files_with_suffix, test_deadline, wait_until, within,
+    write_until_purged_past,
+};
 use crate::{OpenError, RecoveryPath, Replica};
 
 /// Forms a single-node cluster and creates some keys. Returns the replica and the last key's
 /// number.
-async fn filled(cluster: &mut TestCluster) -> (Replica, u64) {
+async fn replica_with_keys(cluster: &mut TestCluster) -> (Replica, u64) {
     let replica = cluster.form().await.remove(0);
     let last = 60;
     for number in 1..=last {
-        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+        replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
     (replica, last)
 }
 
 /// Writes until there are two snapshots and the log before the older one is purged.
-async fn purged(replica: &Replica, mut last: u64) {
+async fn write_until_purged(replica: &Replica, mut last: u64) {
     while replica.status().purged_index == 0 {
         last += 1;
-        replica.propose(create_key(last), soon()).await.expect("the proposal commits");
-        replica.snapshot(soon()).await.expect("the snapshot is built");
+        replica.propose(create_key(last), test_deadline()).await.expect("the proposal commits");
+        replica.snapshot(test_deadline()).await.expect("the snapshot is built");
     }
 }
 
@@ -46,25 +49,25 @@ fn damage(file: &Path) {
     fs::write(file, bytes).expect("write succeeds");
 }
 
-async fn reopened(cluster: &mut TestCluster) -> (Replica, crate::RecoveryReport) {
+async fn reopen(cluster: &mut TestCluster) -> (Replica, crate::RecoveryReport) {
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
-    until("it leads", || replica.status().leader == Some(NodeId(1))).await;
-    replica.barrier(soon()).await.expect("the node is leader");
+    wait_until("it leads", || replica.status().leader == Some(NodeId(1))).await;
+    replica.barrier(test_deadline()).await.expect("the node is leader");
     (replica, report)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_state_is_rebuilt_from_a_snapshot_and_the_log() {
     let mut cluster = TestCluster::new(1);
-    let (replica, last) = filled(&mut cluster).await;
-    replica.snapshot(soon()).await.expect("the snapshot is built");
-    replica.propose(create_key(last + 1), soon()).await.expect("the proposal commits");
+    let (replica, last) = replica_with_keys(&mut cluster).await;
+    replica.snapshot(test_deadline()).await.expect("the snapshot is built");
+    replica.propose(create_key(last + 1), test_deadline()).await.expect("the proposal commits");
     let whole = replica.status().state_digest;
     drop(replica);
     within(10, cluster.stop(1)).await;
 
     damage(&current(&cluster.dir(1)).join("db"));
-    let (replica, report) = reopened(&mut cluster).await;
+    let (replica, report) = reopen(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::FromSnapshot);
     assert!(report.quarantined.is_some());
     assert!(replica.read(|view| has_key(view, 1) && has_key(view, last + 1)));
@@ -77,13 +80,13 @@ async fn a_damaged_state_is_rebuilt_from_a_snapshot_and_the_log() {
 
     damage(&current(&cluster.dir(1)).join("db"));
     let again = cluster.open(1).await.err();
-    assert!(matches!(again, Some(OpenError::DamagedAgain { .. })), "{again:?}");
+    assert!(matches!(again, Some(OpenError::RepeatedCorruption { .. })), "{again:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_flipped_bit_anywhere_in_sled_is_never_served() {
     let mut cluster = TestCluster::new(1);
-    let (replica, last) = filled(&mut cluster).await;
+    let (replica, last) = replica_with_keys(&mut cluster).await;
     let whole = replica.status().state_digest;
     drop(replica);
     within(10, cluster.stop(1)).await;
@@ -98,7 +101,7 @@ async fn one_flipped_bit_anywhere_in_sled_is_never_served() {
         let mut damaged = bytes.clone();
         damaged[used * part / 8 + 1234] ^= 1 << part;
         fs::write(current(&cluster.dir(1)).join("db"), damaged).expect("write succeeds");
-        let (replica, report) = reopened(&mut cluster).await;
+        let (replica, report) = reopen(&mut cluster).await;
         assert_eq!(replica.status().state_digest.value, whole.value, "{report:?}");
         assert!(replica.read(|view| has_key(view, 1) && has_key(view, last)));
         drop(replica);
@@ -109,14 +112,14 @@ async fn one_flipped_bit_anywhere_in_sled_is_never_served() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_state_behind_its_log_catches_up() {
     let mut cluster = TestCluster::new(1);
-    let (replica, last) = filled(&mut cluster).await;
+    let (replica, last) = replica_with_keys(&mut cluster).await;
     drop(replica);
     within(10, cluster.stop(1)).await;
     let older = cluster.dir(1).with_extension("older");
     copy(&cluster.dir(1).join("state"), &older);
-    let (replica, _) = reopened(&mut cluster).await;
+    let (replica, _) = reopen(&mut cluster).await;
     for number in last + 1..=last + 20 {
-        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+        replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
     let whole = replica.status().state_digest;
     drop(replica);
@@ -124,7 +127,7 @@ async fn a_state_behind_its_log_catches_up() {
 
     fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
     fs::rename(&older, cluster.dir(1).join("state")).expect("rename succeeds");
-    let (replica, report) = reopened(&mut cluster).await;
+    let (replica, report) = reopen(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::Whole);
     assert!(report.applied_index < report.last_log_index);
     assert_eq!(replica.status().state_digest.value, whole.value);
@@ -133,12 +136,12 @@ async fn a_state_behind_its_log_catches_up() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_state_is_rebuilt_from_the_whole_log() {
     let mut cluster = TestCluster::new(1);
-    let (replica, _) = filled(&mut cluster).await;
+    let (replica, _) = replica_with_keys(&mut cluster).await;
     let whole = replica.status().state_digest;
     drop(replica);
     within(10, cluster.stop(1)).await;
     fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
-    let (replica, report) = reopened(&mut cluster).await;
+    let (replica, report) = reopen(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::FromLog);
     assert_eq!(replica.status().state_digest.value, whole.value);
 }
@@ -147,18 +150,18 @@ async fn a_lost_state_is_rebuilt_from_the_whole_log() {
 async fn without_state_and_snapshots_a_purged_log_is_refused() {
     let mut cluster = TestCluster::new(1);
     cluster.adjust = |config| config.snapshot_log_bytes = 4 << 10;
-    let (replica, last) = filled(&mut cluster).await;
-    purged(&replica, last).await;
+    let (replica, last) = replica_with_keys(&mut cluster).await;
+    write_until_purged(&replica, last).await;
     drop(replica);
     within(10, cluster.stop(1)).await;
     let kept = cluster.dir(1).with_extension("kept");
     copy(&cluster.dir(1), &kept);
     fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
     // Recovery succeeds if only one of the two snapshots is corrupt.
-    let snapshots = listed(&cluster.dir(1).join("snapshots"), "");
+    let snapshots = files_with_suffix(&cluster.dir(1).join("snapshots"), "");
     assert_eq!(snapshots.len(), 2);
     damage(&snapshots[1]);
-    let (replica, report) = reopened(&mut cluster).await;
+    let (replica, report) = reopen(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::FromSnapshot);
     drop(replica);
     within(10, cluster.stop(1)).await;
@@ -167,54 +170,55 @@ async fn without_state_and_snapshots_a_purged_log_is_refused() {
     fs::rename(&kept, cluster.dir(1)).expect("rename succeeds");
     fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
     fs::remove_dir_all(cluster.dir(1).join("snapshots")).expect("removal succeeds");
-    let refused = cluster.open(1).await.err();
-    assert!(matches!(refused, Some(OpenError::NoState { .. })), "{refused:?}");
+    let rejected = cluster.open(1).await.err();
+    assert!(matches!(rejected, Some(OpenError::NoState { .. })), "{rejected:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_directory_is_one_replicas_at_a_time() {
+async fn directory_belongs_to_one_replica() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.create(1).await;
     assert!(matches!(cluster.open(1).await, Err(OpenError::Locked(_))));
-    let stranger = crate::Config { node: NodeId(2), ..cluster.config(1) };
+    let other_config = crate::Config { node: NodeId(2), ..cluster.config(1) };
     drop(replica);
     within(10, cluster.stop(1)).await;
-    let (fatal, nobody) = (crate::fatal::Fatal::new(), &crate::recovery::no_peers);
-    let refused = crate::recovery::open(&stranger, &fatal, nobody).err();
-    assert!(matches!(refused, Some(OpenError::Foreign { .. })), "{refused:?}");
-    let refused = crate::recovery::create(&cluster.config(1), &crate::fatal::Fatal::new()).err();
-    assert!(matches!(refused, Some(OpenError::NotEmpty(_))), "{refused:?}");
+    let (fatal, no_peers) = (crate::fatal::FatalSignal::new(), &crate::recovery::no_peers);
+    let rejected = crate::recovery::open(&other_config, &fatal, no_peers).err();
+    assert!(matches!(rejected, Some(OpenError::WrongReplica { .. })), "{rejected:?}");
+    let rejected =
+        crate::recovery::create(&cluster.config(1), &crate::fatal::FatalSignal::new()).err();
+    assert!(matches!(rejected, Some(OpenError::NotEmpty(_))), "{rejected:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn snapshots_are_built_while_the_state_moves_on() {
     let mut cluster = TestCluster::new(1);
     cluster.adjust = |config| config.snapshot_log_bytes = 16 << 10;
-    let (replica, last) = filled(&mut cluster).await;
+    let (replica, last) = replica_with_keys(&mut cluster).await;
     let proposals = (last + 1..=last + 600).map(|number| {
         let replica = replica.clone();
-        tokio::spawn(async move { replica.propose(create_key(number), soon()).await })
+        tokio::spawn(async move { replica.propose(create_key(number), test_deadline()).await })
     });
     let proposals: Vec<_> = proposals.collect();
     for proposal in proposals {
         proposal.await.expect("no panic").expect("the proposal commits");
     }
-    let index = replica.snapshot(soon()).await.expect("the snapshot is built");
+    let index = replica.snapshot(test_deadline()).await.expect("the snapshot is built");
     assert!(index >= last);
-    purged(&replica, last + 600).await;
+    write_until_purged(&replica, last + 600).await;
     drop(replica);
     within(10, cluster.stop(1)).await;
     // An inconsistent snapshot would fail verification during this restart.
-    let (_, report) = reopened(&mut cluster).await;
+    let (_, report) = reopen(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::Whole);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn without_state_and_snapshots_a_peer_helps_out() {
+async fn lost_state_and_snapshots_are_fetched_from_a_peer() {
     let mut cluster = TestCluster::new(3);
     cluster.adjust = |config| config.snapshot_log_bytes = 4 << 10;
     let replicas = cluster.form().await;
-    let last = outgrow(&replicas[0], &replicas[2], 0).await;
+    let last = write_until_purged_past(&replicas[0], &replicas[2], 0).await;
     drop(replicas);
     within(10, cluster.stop(3)).await;
     fs::remove_dir_all(cluster.dir(3).join("state")).expect("removal succeeds");
@@ -224,8 +228,8 @@ async fn without_state_and_snapshots_a_peer_helps_out() {
     assert_eq!(report.path, RecoveryPath::FromPeer);
     let first = cluster.replica(1);
     let committed =
-        first.propose(create_key(last + 1), soon()).await.expect("the proposal commits");
-    until("it has caught up", || third.status().applied_index >= committed.index).await;
+        first.propose(create_key(last + 1), test_deadline()).await.expect("the proposal commits");
+    wait_until("it has caught up", || third.status().applied_index >= committed.index).await;
     assert!(third.read(|view| has_key(view, 1) && has_key(view, last + 1)));
     assert_eq!(third.status().state_digest.value, first.status().state_digest.value);
 
@@ -237,7 +241,7 @@ async fn without_state_and_snapshots_a_peer_helps_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_is_back_when_it_has_applied_what_its_log_held() {
+async fn replica_is_recovered_after_applying_its_log() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     let older = cluster.dir(3).with_extension("older");
@@ -248,11 +252,12 @@ async fn a_replica_is_back_when_it_has_applied_what_its_log_held() {
             copy(&cluster.dir(3).join("state"), &older);
             cluster.open(3).await.expect("the node restarts");
         }
-        let committed = replicas[0].propose(create_key(number), soon()).await;
+        let committed = replicas[0].propose(create_key(number), test_deadline()).await;
         index = committed.expect("the proposal commits").index;
     }
     let third = cluster.replica(3);
-    until("it has all", || third.status().applied_index >= index && third.is_recovered()).await;
+    wait_until("it has all", || third.status().applied_index >= index && third.is_recovered())
+        .await;
     drop((replicas, third));
     for node in [3, 2, 1] {
         within(10, cluster.stop(node)).await;
@@ -265,7 +270,7 @@ async fn a_replica_is_back_when_it_has_applied_what_its_log_held() {
     assert!(report.applied_index < report.last_log_index, "{report:?}");
     assert!(!third.is_recovered(), "nobody has told it what of its log is committed");
     let (first, _) = cluster.open(1).await.expect("the node restarts");
-    until("both are back", || first.is_recovered() && third.is_recovered()).await;
+    wait_until("both are back", || first.is_recovered() && third.is_recovered()).await;
     assert!(third.status().applied_index >= report.last_log_index);
     assert!(third.read(|view| has_key(view, 40)));
 }

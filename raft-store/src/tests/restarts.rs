@@ -10,11 +10,11 @@ use model_types::NodeId;
 use wal::{DataFile, Files, RealFiles};
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, copy, listed, soon, within};
-use crate::fatal::Fatal;
-use crate::recovery::{self, FetchError, Opened};
+use super::test_cluster::{TestCluster, copy, files_with_suffix, test_deadline, within};
+use crate::fatal::FatalSignal;
+use crate::recovery::{self, FetchError, OpenStorage};
 use crate::snapshots::SnapshotDirectory;
-use crate::storage::files::Writer;
+use crate::storage::files::FileWriter;
 use crate::{Config, OpenError, RecoveryPath};
 
 /// A file system that simulates a process kill: after a set number of writes, all further writes
@@ -104,7 +104,7 @@ impl DataFile for KillableFile {
 struct DamagedReplica {
     config: Config,
     kept: PathBuf,
-    of_peer: Vec<u8>,
+    peer_snapshot: Vec<u8>,
     keys: u64,
 }
 
@@ -115,13 +115,14 @@ impl DamagedReplica {
         let mut keys = 0;
         while replica.status().purged_index == 0 {
             keys += 1;
-            replica.propose(create_key(keys), soon()).await.expect("the proposal commits");
-            replica.snapshot(soon()).await.expect("the snapshot is built");
+            replica.propose(create_key(keys), test_deadline()).await.expect("the proposal commits");
+            replica.snapshot(test_deadline()).await.expect("the snapshot is built");
         }
         drop(replica);
         within(10, cluster.stop(1)).await;
         let (dir, kept) = (cluster.dir(1), cluster.dir(1).with_extension("kept"));
-        let newest = listed(&dir.join("snapshots"), ".snapshot").pop().expect("there are two");
+        let newest =
+            files_with_suffix(&dir.join("snapshots"), ".snapshot").pop().expect("there are two");
         let of_peer = fs::read(newest).expect("read succeeds");
         fs::remove_dir_all(dir.join("snapshots")).expect("removal succeeds");
         let text = fs::read_to_string(dir.join("state/CURRENT")).expect("there is one");
@@ -130,19 +131,19 @@ impl DamagedReplica {
         let condemned = dir.join(format!("state/gen-{number:06}/CONDEMNED"));
         fs::write(condemned, "for this test").expect("write succeeds");
         fs::rename(&dir, &kept).expect("rename succeeds");
-        Self { config: cluster.config(1), kept, of_peer, keys }
+        Self { config: cluster.config(1), kept, peer_snapshot: of_peer, keys }
     }
 
-    fn put_back(&self) {
+    fn reset(&self) {
         let _ = fs::remove_dir_all(&self.config.dir);
         copy(&self.kept, &self.config.dir);
     }
 
     /// Runs startup recovery, simulating a kill after `writes` file operations.
-    fn start(&self, writes: i64) -> Result<Opened, OpenError> {
+    fn start(&self, writes: i64) -> Result<OpenStorage, OpenError> {
         let files = Arc::new(KillableFiles { left: Arc::new(AtomicI64::new(writes)) });
         let config = Config { files, ..self.config.clone() };
-        recovery::open(&config, &Fatal::new(), &|snapshots, _| {
+        recovery::open(&config, &FatalSignal::new(), &|snapshots, _| {
             let failed =
                 |error: io::Error| FetchError::Download { node: NodeId(2), source: error.into() };
             self.fetch(snapshots).map_err(failed)
@@ -152,8 +153,8 @@ impl DamagedReplica {
     /// Writes the snapshot in parts, like the real fetcher.
     fn fetch(&self, snapshots: &SnapshotDirectory) -> io::Result<()> {
         let temporary = snapshots.temporary_path();
-        let mut file = Writer::create(snapshots.disk(), &temporary)?;
-        for part in self.of_peer.chunks(self.of_peer.len().div_ceil(3)) {
+        let mut file = FileWriter::create(snapshots.disk(), &temporary)?;
+        for part in self.peer_snapshot.chunks(self.peer_snapshot.len().div_ceil(3)) {
             file.write_all(part)?;
             file.flush()?;
         }
@@ -172,20 +173,20 @@ impl DamagedReplica {
     }
 }
 
-fn close(opened: Opened) {
+fn close(opened: OpenStorage) {
     opened.store.close();
     // Ignore the error: closing the log fails after a simulated kill.
     let _ = opened.log.close();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_rebuild_from_a_peer_goes_on_wherever_it_was_killed() {
+async fn rebuild_from_a_peer_resumes_after_any_kill() {
     let mut cluster = TestCluster::new(1);
     let damaged = DamagedReplica::new(&mut cluster).await;
     let swept = tokio::task::spawn_blocking(move || {
         let mut found = [0_u64; 3];
         for first in 0.. {
-            damaged.put_back();
+            damaged.reset();
             let finished = match damaged.start(first) {
                 Ok(opened) => {
                     close(opened);
@@ -218,10 +219,10 @@ async fn a_rebuild_from_a_peer_goes_on_wherever_it_was_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_few_kills_while_the_state_is_opened_are_no_damage() {
+async fn a_few_kills_during_open_do_not_count_as_corruption() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
-    replica.propose(create_key(1), soon()).await.expect("the proposal commits");
+    replica.propose(create_key(1), test_deadline()).await.expect("the proposal commits");
     drop(replica);
     within(10, cluster.stop(1)).await;
     let marker = cluster.dir(1).join("state/OPENING");

@@ -5,55 +5,55 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, listed, soon, until, within};
+use super::test_cluster::{TestCluster, files_with_suffix, test_deadline, wait_until, within};
 use crate::{OpenError, RecoveryPath, Replica};
 
-fn hasty() -> TestCluster {
+fn fast_scrub_cluster() -> TestCluster {
     let mut cluster = TestCluster::new(1);
     cluster.adjust = |config| config.scrub_interval = Duration::from_millis(20);
     cluster
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_that_changes_is_no_damaged_state() {
-    let mut cluster = hasty();
+async fn concurrent_writes_cause_no_false_alarm() {
+    let mut cluster = fast_scrub_cluster();
     let replica = cluster.form().await.remove(0);
     let proposals: Vec<_> = (1..=600)
         .map(|number| {
             let replica = replica.clone();
-            tokio::spawn(async move { replica.propose(create_key(number), soon()).await })
+            tokio::spawn(async move { replica.propose(create_key(number), test_deadline()).await })
         })
         .collect();
     for proposal in proposals {
         proposal.await.expect("no panic").expect("the proposal commits");
     }
-    until("all was read again", || replica.status().scrubbed_at.is_some()).await;
+    wait_until("all was read again", || replica.status().scrubbed_at.is_some()).await;
     let still = tokio::time::timeout(Duration::from_millis(100), replica.fatal()).await;
     assert!(still.is_err(), "{still:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_state_that_is_being_written_is_no_damaged_state() {
+async fn concurrent_flushes_cause_no_false_alarm() {
     let mut cluster = TestCluster::new(1);
     cluster.adjust = |config| config.scrub_interval = Duration::from_micros(100);
     let replica = cluster.form().await.remove(0);
     for number in 1..=50 {
-        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+        replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
         replica.0.store.flush().await.expect("write succeeds");
     }
-    until("all was read again", || replica.status().scrubbed_at.is_some()).await;
+    wait_until("all was read again", || replica.status().scrubbed_at.is_some()).await;
     let still = tokio::time::timeout(Duration::from_millis(100), replica.fatal()).await;
     assert!(still.is_err(), "{still:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_state_is_found_while_it_is_used_and_built_anew() {
-    let mut cluster = hasty();
+async fn corrupt_state_is_detected_and_rebuilt() {
+    let mut cluster = fast_scrub_cluster();
     let replica = cluster.form().await.remove(0);
     for number in 1..=20 {
-        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+        replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
-    replica.0.store.spoil();
+    replica.0.store.corrupt_record();
     let why = within(10, replica.fatal()).await;
     assert!(why.contains("do not match its digest"), "{why}");
     drop(replica);
@@ -62,30 +62,30 @@ async fn a_damaged_state_is_found_while_it_is_used_and_built_anew() {
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromLog);
     assert!(report.quarantined.is_some_and(|why| why.contains("while it was in use")));
-    until("it has all again", || replica.read(|view| has_key(view, 20))).await;
+    wait_until("it has all again", || replica.read(|view| has_key(view, 20))).await;
 
     // A second corruption within an hour suggests faulty hardware, so the node must not start
     // again.
-    replica.0.store.spoil();
+    replica.0.store.corrupt_record();
     within(10, replica.fatal()).await;
     drop(replica);
     within(10, cluster.stop(1)).await;
     let again = cluster.open(1).await.err();
-    assert!(matches!(again, Some(OpenError::DamagedAgain { .. })), "{again:?}");
+    assert!(matches!(again, Some(OpenError::RepeatedCorruption { .. })), "{again:?}");
 }
 
 /// Builds two snapshots and waits until the newer one is the state's base. Returns their paths,
 /// oldest first.
 async fn two_snapshots(cluster: &TestCluster, replica: &Replica) -> Vec<PathBuf> {
     for number in 1..=2 {
-        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
-        replica.snapshot(soon()).await.expect("the snapshot is built");
+        replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
+        replica.snapshot(test_deadline()).await.expect("the snapshot is built");
     }
     let found = snapshots(cluster);
     assert_eq!(found.len(), 2, "{found:?}");
     let newer = found[1].file_name().expect("it has a name").to_string_lossy().into_owned();
     let current = cluster.dir(1).join("state/CURRENT");
-    until("the state stands on it", || {
+    wait_until("the state stands on it", || {
         fs::read_to_string(&current).is_ok_and(|text| text.contains(&newer))
     })
     .await;
@@ -93,7 +93,7 @@ async fn two_snapshots(cluster: &TestCluster, replica: &Replica) -> Vec<PathBuf>
 }
 
 fn snapshots(cluster: &TestCluster) -> Vec<PathBuf> {
-    listed(&cluster.dir(1).join("snapshots"), ".snapshot")
+    files_with_suffix(&cluster.dir(1).join("snapshots"), ".snapshot")
 }
 
 fn flip(path: &Path, place: impl FnOnce(usize) -> usize) {
@@ -104,26 +104,26 @@ fn flip(path: &Path, place: impl FnOnce(usize) -> usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_snapshot_is_put_away_and_another_one_built() {
+async fn corrupt_snapshot_is_quarantined_and_replaced() {
     let places: [fn(usize) -> usize; 5] =
         [|_| 0, |_| 30, |length| length / 2, |length| length - 40, |length| length - 1];
     for place in places {
-        let mut cluster = hasty();
+        let mut cluster = fast_scrub_cluster();
         let replica = cluster.form().await.remove(0);
         let older = two_snapshots(&cluster, &replica).await.remove(0);
         flip(&older, place);
-        until("it is put away", || !older.exists()).await;
-        replica.propose(create_key(3), soon()).await.expect("it goes on");
-        replica.snapshot(soon()).await.expect("another one is built");
-        until("two stand", || snapshots(&cluster).len() == 2).await;
+        wait_until("it is put away", || !older.exists()).await;
+        replica.propose(create_key(3), test_deadline()).await.expect("it goes on");
+        replica.snapshot(test_deadline()).await.expect("another one is built");
+        wait_until("two stand", || snapshots(&cluster).len() == 2).await;
         drop(replica);
         within(10, cluster.stop(1)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_below_the_state_is_damage_of_the_state() {
-    let mut cluster = hasty();
+async fn corrupt_base_snapshot_counts_as_corrupt_state() {
+    let mut cluster = fast_scrub_cluster();
     let replica = cluster.form().await.remove(0);
     let newer = two_snapshots(&cluster, &replica).await.remove(1);
     flip(&newer, |length| length / 2);
@@ -134,5 +134,6 @@ async fn damage_below_the_state_is_damage_of_the_state() {
 
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromSnapshot);
-    until("it has all again", || replica.read(|view| has_key(view, 1) && has_key(view, 2))).await;
+    wait_until("it has all again", || replica.read(|view| has_key(view, 1) && has_key(view, 2)))
+        .await;
 }

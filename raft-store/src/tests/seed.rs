@@ -7,8 +7,8 @@ use model::{Changes, Records};
 use model_types::NodeId;
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, leader_of, soon, until};
-use crate::{OpenError, Survivor, seed_replica};
+use super::test_cluster::{TestCluster, leader_of, test_deadline, wait_until};
+use crate::{OpenError, SurvivingReplica, seed_replica};
 
 /// Collects all records into a map.
 fn records(from: &impl Records) -> BTreeMap<Vec<u8>, Vec<u8>> {
@@ -20,9 +20,12 @@ async fn a_seeded_replica_leads_and_others_join() {
     let mut cluster = TestCluster::new(3);
     let first = cluster.create(1).await;
     first.initialise().await.expect("it is initialised");
-    first.propose(super::commands::initialise(), soon()).await.expect("the proposal commits");
+    first
+        .propose(super::commands::initialise(), test_deadline())
+        .await
+        .expect("the proposal commits");
     for number in 1..=40 {
-        first.propose(create_key(number), soon()).await.expect("the proposal commits");
+        first.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
     let base = first.read(|view| records(view));
     let (term, index) = (first.status().term + 5, first.status().applied_index + 100);
@@ -45,14 +48,15 @@ async fn a_seeded_replica_leads_and_others_join() {
     assert_eq!(second.status().state_digest.value, seeded.digest);
     leader_of(std::slice::from_ref(&second)).await;
     assert!(second.status().term > term);
-    let committed = second.propose(create_key(41), soon()).await.expect("the proposal commits");
+    let committed =
+        second.propose(create_key(41), test_deadline()).await.expect("the proposal commits");
     assert!(committed.index > index);
     assert!((1..=41).all(|number| second.read(|view| has_key(view, number))));
 
     let third = cluster.create(3).await;
-    second.add_learner(NodeId(3), soon()).await.expect("the learner is added");
-    second.promote(NodeId(3), soon()).await.expect("it votes");
-    until("the third has everything", || third.read(|view| has_key(view, 41))).await;
+    second.add_learner(NodeId(3), test_deadline()).await.expect("the learner is added");
+    second.promote(NodeId(3), test_deadline()).await.expect("it votes");
+    wait_until("the third has everything", || third.read(|view| has_key(view, 41))).await;
     assert_eq!(third.read(|view| records(view)), second.read(|view| records(view)));
 
     cluster.stop(2).await;
@@ -65,7 +69,7 @@ async fn a_survivor_has_its_whole_log_and_stays_as_it_is() {
     let replicas = cluster.form().await;
     let leader = leader_of(&replicas).await;
     for number in 1..=30 {
-        leader.propose(create_key(number), soon()).await.expect("the proposal commits");
+        leader.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
     let node = leader.status().id.0;
     // Kill both followers, so that the next entry is appended on the leader but never committed.
@@ -79,10 +83,10 @@ async fn a_survivor_has_its_whole_log_and_stays_as_it_is() {
     cluster.kill(node);
 
     let config = cluster.config(node);
-    let look = || {
+    let read_fn = || {
         let config = config.clone();
         tokio::task::spawn_blocking(move || {
-            let survivor = Survivor::open(&config).expect("it opens");
+            let survivor = SurvivingReplica::open(&config).expect("it opens");
             let seen = (survivor.last_index(), survivor.committed_index(), survivor.voters());
             let keys = (1..=31).filter(|number| has_key(&survivor, *number)).count() as u64;
             assert!(survivor.term() >= survivor.last_term());
@@ -90,10 +94,10 @@ async fn a_survivor_has_its_whole_log_and_stays_as_it_is() {
             (seen, keys)
         })
     };
-    let ((index, committed, voters), keys) = look().await.expect("no panic");
+    let ((index, committed, voters), keys) = read_fn().await.expect("no panic");
     assert_eq!(index, last);
     assert!(committed <= index);
     assert_eq!(voters, [[NodeId(1), NodeId(2), NodeId(3)]]);
     assert!(keys >= 30, "{keys}");
-    assert_eq!(look().await.expect("no panic"), ((index, committed, voters), keys));
+    assert_eq!(read_fn().await.expect("no panic"), ((index, committed, voters), keys));
 }

@@ -11,12 +11,12 @@ use proptest::prelude::*;
 use wal::RealFiles;
 
 use super::commands::{CLUSTER, LINEAGE};
-use crate::fatal::Fatal;
-use crate::snapshots::{Origin, SnapshotDirectory};
+use crate::fatal::FatalSignal;
+use crate::snapshots::{SnapshotDirectory, SnapshotOrigin};
 use crate::state::build;
-use crate::state::{Generations, Store};
-use crate::storage::digest::SetKey;
-use crate::storage::state_meta::Note;
+use crate::state::{Generations, StateStore};
+use crate::storage::digest::DigestKey;
+use crate::storage::state_meta::StateMeta;
 use crate::types::log_id;
 
 #[derive(Clone, Debug)]
@@ -28,17 +28,17 @@ enum Step {
     Reopen,
 }
 
-struct Rig {
-    store: Arc<Store>,
+struct StoreFixture {
+    store: Arc<StateStore>,
     snapshots: SnapshotDirectory,
     index: u64,
 }
 
-impl Rig {
+impl StoreFixture {
     fn open(dir: &Path) -> Self {
-        let (disk, key) = (Arc::new(RealFiles), SetKey::new(&LINEAGE.0));
+        let (disk, key) = (Arc::new(RealFiles), DigestKey::new(&LINEAGE.0));
         let (state, quarantine) = (dir.join("state"), dir.join("quarantine"));
-        let origin = Origin { cluster: CLUSTER, lineage: LINEAGE };
+        let origin = SnapshotOrigin { cluster: CLUSTER, lineage: LINEAGE };
         let snapshots = dir.join("snapshots");
         let snapshots =
             SnapshotDirectory::open(disk.clone(), snapshots, &quarantine, origin, key.clone());
@@ -47,31 +47,35 @@ impl Rig {
         let loaded = match generations.current().expect("it is read") {
             Some(current) => generations.open(&current, &snapshots).expect("the data is intact"),
             None => {
-                let loaded = generations.empty().expect("it is made");
-                generations.switch(&loaded.current()).expect("it is switched to");
+                let loaded = generations.create_empty().expect("it is made");
+                generations.activate(&loaded.current()).expect("it is switched to");
                 loaded
             }
         };
-        let index = loaded.note.index();
+        let index = loaded.meta.index();
         let config = crate::Config::new(
             generations.path(0),
             model_types::NodeId(1),
             model_types::ClusterId([0; 16]),
             model_types::Lineage([0; 16]),
         );
-        let leaves =
-            crate::leaves::LeafStore::open(&config, &BTreeMap::new(), crate::leaves::Surplus::Cut)
-                .expect("there are none");
-        let store = Store::new(generations, loaded, leaves, Fatal::new()).expect("a store");
+        let leaves = crate::leaves::LeafStore::open(
+            &config,
+            &BTreeMap::new(),
+            crate::leaves::ExtraLeaves::Truncate,
+        )
+        .expect("there are none");
+        let store =
+            StateStore::new(generations, loaded, leaves, FatalSignal::new()).expect("a store");
         snapshots.set_base(store.base());
         Self { store, snapshots, index }
     }
 
     fn commit(&mut self, changes: &Changes) {
         self.index += 1;
-        let mut note = self.store.note();
-        note.applied = Some(log_id(1, self.index));
-        self.store.commit(changes.clone(), note).expect("the proposal commits");
+        let mut state_meta = self.store.meta();
+        state_meta.applied = Some(log_id(1, self.index));
+        self.store.commit(changes.clone(), state_meta).expect("the proposal commits");
     }
 
     fn close(self) {
@@ -98,7 +102,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-fn follow(model: &mut BTreeMap<Vec<u8>, Vec<u8>>, changes: &Changes) {
+fn apply_to_model(model: &mut BTreeMap<Vec<u8>, Vec<u8>>, changes: &Changes) {
     for (key, change) in changes {
         match change {
             Some(value) => model.insert(key.clone(), value.clone()),
@@ -117,18 +121,18 @@ proptest! {
         limit in 0_usize..20,
     ) {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut rig = Rig::open(dir.path());
+        let mut rig = StoreFixture::open(dir.path());
         let mut model = BTreeMap::new();
         for step in steps {
             match step {
                 Step::Commit(changes) => {
                     rig.commit(&changes);
-                    follow(&mut model, &changes);
+                    apply_to_model(&mut model, &changes);
                 }
                 Step::Snapshot(changes) => {
                     let frozen = rig.store.freeze().expect("it is frozen");
                     rig.commit(&changes);
-                    follow(&mut model, &changes);
+                    apply_to_model(&mut model, &changes);
                     let built = build(&rig.store, &rig.snapshots, &frozen).expect("the snapshot is built");
                     prop_assert_eq!(rig.store.base(), Some(built.path));
                     // Flush in only half of the cases, to also cover a switch of base snapshot that
@@ -141,7 +145,7 @@ proptest! {
                 Step::Flush => rig.store.flush_now().expect("flush succeeds"),
                 Step::Reopen => {
                     rig.close();
-                    rig = Rig::open(dir.path());
+                    rig = StoreFixture::open(dir.path());
                 }
             }
             let after = after.as_deref();
@@ -158,41 +162,41 @@ proptest! {
     }
 }
 
-fn numbered(number: u32) -> Vec<u8> {
+fn numbered_key(number: u32) -> Vec<u8> {
     [&[5], &number.to_be_bytes()[..]].concat()
 }
 
 /// When records are deleted from the front like a queue, scans must skip them instead of rereading
 /// each one.
 #[test]
-fn what_is_hidden_at_the_front_is_skipped() {
+fn scan_skips_deleted_prefix() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut rig = Rig::open(dir.path());
-    rig.commit(&(0..5_000).map(|number| (numbered(number), Some(vec![7]))).collect());
+    let mut rig = StoreFixture::open(dir.path());
+    rig.commit(&(0..5_000).map(|number| (numbered_key(number), Some(vec![7]))).collect());
     let frozen = rig.store.freeze().expect("it is frozen");
     build(&rig.store, &rig.snapshots, &frozen).expect("the snapshot is built");
-    rig.commit(&(0..2_500).map(|number| (numbered(number), None)).collect());
+    rig.commit(&(0..2_500).map(|number| (numbered_key(number), None)).collect());
     rig.store.flush_now().expect("flush succeeds");
-    rig.commit(&(2_500..4_900).map(|number| (numbered(number), None)).collect());
+    rig.commit(&(2_500..4_900).map(|number| (numbered_key(number), None)).collect());
     let first = rig.store.read(|view| view.scan(&[5], None, 1)).expect("read succeeds");
-    assert_eq!(first, [(numbered(4_900), vec![7])]);
-    rig.commit(&(4_900..5_000).map(|number| (numbered(number), None)).collect());
+    assert_eq!(first, [(numbered_key(4_900), vec![7])]);
+    rig.commit(&(4_900..5_000).map(|number| (numbered_key(number), None)).collect());
     assert!(rig.store.read(|view| view.scan(&[5], None, 1)).expect("read succeeds").is_empty());
-    rig.commit(&[(numbered(17), Some(vec![8]))].into());
+    rig.commit(&[(numbered_key(17), Some(vec![8]))].into());
     rig.close();
-    let rig = Rig::open(dir.path());
+    let rig = StoreFixture::open(dir.path());
     let first = rig.store.read(|view| view.scan(&[], None, 9)).expect("read succeeds");
-    assert_eq!(first, [(numbered(17), vec![8])]);
+    assert_eq!(first, [(numbered_key(17), vec![8])]);
     rig.close();
 }
 
 /// A write prepared against one base snapshot must not use its stale record positions in the next.
 #[test]
-fn a_state_is_put_on_one_snapshot_after_another_while_it_changes() {
+fn repeated_rebase_during_writes() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut rig = Rig::open(dir.path());
-    rig.commit(&(0..2_000).map(|number| (numbered(number), Some(vec![0]))).collect());
-    let Rig { store, snapshots, mut index } = rig;
+    let mut rig = StoreFixture::open(dir.path());
+    rig.commit(&(0..2_000).map(|number| (numbered_key(number), Some(vec![0]))).collect());
+    let StoreFixture { store, snapshots, mut index } = rig;
     let (committing, stop) = (Arc::clone(&store), Arc::new(AtomicBool::new(false)));
     let stopped = Arc::clone(&stop);
     #[expect(clippy::disallowed_methods, reason = "it is joined")]
@@ -203,14 +207,14 @@ fn a_state_is_put_on_one_snapshot_after_another_while_it_changes() {
             let change = |number: u32| {
                 let value = (round + number).to_be_bytes();
                 (
-                    numbered((round * 37 + number * 211) % 2_000),
+                    numbered_key((round * 37 + number * 211) % 2_000),
                     (number > 0).then(|| value.to_vec()),
                 )
             };
             let changes = (0..8).map(change).collect();
             (round, index) = ((round + 1) % 100_000, index + 1);
-            let note = Note { applied: Some(log_id(1, index)), ..committing.note() };
-            committing.commit(changes, note).expect("the proposal commits");
+            let state_meta = StateMeta { applied: Some(log_id(1, index)), ..committing.meta() };
+            committing.commit(changes, state_meta).expect("the proposal commits");
         }
     });
     for _ in 0..8 {
@@ -233,9 +237,9 @@ fn value_of(round: u32) -> Vec<u8> {
 }
 
 /// Sets a stop flag on drop, so that the background thread ends even if the test panics.
-struct AtEnd<'a>(&'a AtomicBool);
+struct StopOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for AtEnd<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -247,10 +251,10 @@ impl Drop for AtEnd<'_> {
 fn records_may_move_while_they_are_changed() {
     const KEYS: u32 = 300;
     let dir = tempfile::tempdir().expect("a directory");
-    let mut rig = Rig::open(dir.path());
+    let mut rig = StoreFixture::open(dir.path());
     let (store, stop) = (Arc::clone(&rig.store), AtomicBool::new(false));
     let rounds = std::thread::scope(|threads| {
-        let _stop = AtEnd(&stop);
+        let _stop = StopOnDrop(&stop);
         threads.spawn(|| {
             while !stop.load(Ordering::Relaxed) {
                 store.flush_now().expect("flush succeeds");
@@ -270,10 +274,10 @@ fn records_may_move_while_they_are_changed() {
                 let kept = |number: &u32| !(number + rounds).is_multiple_of(7);
                 let value = |number: u32| kept(&number).then(|| value_of(rounds));
                 let changes = (0..KEYS).filter(|number| (number + rounds).is_multiple_of(3));
-                let changes = changes.map(|number| (numbered(number), value(number))).collect();
-                let mut note = rig.store.note();
-                note.applied = Some(log_id(1, index));
-                rig.store.commit(changes, note).expect("the proposal commits");
+                let changes = changes.map(|number| (numbered_key(number), value(number))).collect();
+                let mut state_meta = rig.store.meta();
+                state_meta.applied = Some(log_id(1, index));
+                rig.store.commit(changes, state_meta).expect("the proposal commits");
             }
             rig.index = index;
             building.join().expect("no panic").expect("the snapshot is built");
@@ -284,29 +288,30 @@ fn records_may_move_while_they_are_changed() {
     for rounds in 1..=rounds {
         for number in (0..KEYS).filter(|number| (number + rounds).is_multiple_of(3)) {
             if (number + rounds).is_multiple_of(7) {
-                model.remove(&numbered(number));
+                model.remove(&numbered_key(number));
             } else {
-                model.insert(numbered(number), value_of(rounds));
+                model.insert(numbered_key(number), value_of(rounds));
             }
         }
     }
     let model: Vec<_> = model.into_iter().collect();
-    let all = |rig: &Rig| rig.store.read(|view| view.scan(&[], None, usize::MAX));
+    let all = |rig: &StoreFixture| rig.store.read(|view| view.scan(&[], None, usize::MAX));
     assert_eq!(all(&rig).expect("read succeeds"), model);
     drop(store);
     rig.close();
     // Reopening the store also verifies its digest.
-    let rig = Rig::open(dir.path());
+    let rig = StoreFixture::open(dir.path());
     assert_eq!(all(&rig).expect("read succeeds"), model);
     rig.close();
 }
 
 /// A flush writes to sled in several batches. A partial flush left by a crash must be discarded.
 #[test]
-fn a_run_that_was_cut_off_never_was() {
+fn partial_run_is_discarded() {
     let dir = tempfile::tempdir().expect("a directory");
-    let mut rig = Rig::open(dir.path());
-    let changes: Changes = (0..5_000).map(|number| (numbered(number), Some(value_of(1)))).collect();
+    let mut rig = StoreFixture::open(dir.path());
+    let changes: Changes =
+        (0..5_000).map(|number| (numbered_key(number), Some(value_of(1)))).collect();
     rig.commit(&changes);
     rig.store.flush_now().expect("flush succeeds");
     let generation = dir.path().join("state/gen-000001");
@@ -326,11 +331,11 @@ fn a_run_that_was_cut_off_never_was() {
         (before, parts(&tree))
     };
     assert!(before > 5 && of_another == 2 * before, "{before}, {of_another}");
-    let mut rig = Rig::open(dir.path());
+    let mut rig = StoreFixture::open(dir.path());
     // Flush a shorter sorted run under the same number, to check that no leftover chunks reappear.
-    rig.commit(&[(numbered(7), None)].into());
+    rig.commit(&[(numbered_key(7), None)].into());
     rig.close();
-    let rig = Rig::open(dir.path());
+    let rig = StoreFixture::open(dir.path());
     let found = rig.store.read(|view| view.scan(&[], None, usize::MAX)).expect("read succeeds");
     assert_eq!(found.len(), 4_999);
     assert!(found.iter().all(|(name, value)| changes[name].as_ref() == Some(value)));

@@ -11,7 +11,7 @@ use super::commands::{CLUSTER, LINEAGE};
 use crate::Config;
 use crate::consensus::log_store::LogStore;
 use crate::disk_budget::DiskBudget;
-use crate::fatal::Fatal;
+use crate::fatal::FatalSignal;
 use crate::recovery;
 use crate::state::StateMachine;
 use crate::types::TypeConfig;
@@ -25,7 +25,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
             Config::new(dir.path().join("node"), model_types::NodeId(0), CLUSTER, LINEAGE);
         config.segment_bytes = 1 << 20;
         config.sled_cache_bytes = 1 << 20;
-        let opened = recovery::create(&config, &Fatal::new()).expect("it is created");
+        let opened = recovery::create(&config, &FatalSignal::new()).expect("it is created");
         let log = LogStore::new(opened.log, None);
         // openraft's suite applies entries that it never logged and purges entries that it never
         // applied, so the durability checks between log and state are disabled here.
@@ -39,7 +39,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn openrafts_suite_holds() {
+async fn openraft_storage_suite_passes() {
     let (_dir, _log, mut machine) = Stores.build().await.expect("they are built");
     assert_eq!(machine.applied_state().await.expect("read succeeds").0, None);
     Suite::test_all(Stores).await.expect("the suite holds");

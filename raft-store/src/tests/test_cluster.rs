@@ -17,11 +17,15 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use transport::testing::{FixedRoster, MemoryNetwork, SoftwareIdentity};
 use transport::{
-    BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Options, Peers, Refusal, Service,
+    BoxFuture, Bytes, CancellationToken, Channel, Options, PeerCaller, PeerRejection, Peers,
+    Service, UploadBody,
 };
 
 use super::commands::{CLUSTER, LINEAGE, create_key};
-use crate::{Addresses, Config, FreeSpace, Handler, OpenError, Recovered, RecoveryReport, Replica};
+use crate::{
+    AddressBook, Config, FreeSpace, OpenError, RaftHandler, RecoveredReplica, RecoveryReport,
+    Replica,
+};
 
 pub(super) struct TestCluster {
     dir: TempDir,
@@ -30,9 +34,9 @@ pub(super) struct TestCluster {
     rosters: BTreeMap<u64, FixedRoster>,
     /// The simulated round-trip time to each node, in milliseconds.
     round_trips: BTreeMap<u64, Arc<AtomicU64>>,
-    addresses: Arc<AddressBook>,
+    addresses: Arc<TestAddresses>,
     pub(super) adjust: fn(&mut Config),
-    disks: BTreeMap<u64, Arc<Disk>>,
+    disks: BTreeMap<u64, Arc<FakeDisk>>,
     running: BTreeMap<u64, RunningNode>,
     /// If set, nodes connect through this in-memory network instead of TCP.
     memory: Option<MemoryNetwork>,
@@ -40,9 +44,9 @@ pub(super) struct TestCluster {
 
 /// A fake disk whose free space the test controls.
 #[derive(Debug)]
-struct Disk(AtomicU64);
+struct FakeDisk(AtomicU64);
 
-impl FreeSpace for Disk {
+impl FreeSpace for FakeDisk {
     fn free_bytes(&self, _: &Path) -> io::Result<u64> {
         Ok(self.0.load(Ordering::Relaxed))
     }
@@ -50,25 +54,25 @@ impl FreeSpace for Disk {
 
 /// The reserved disk space of each test node. A test's log takes only a few MiB.
 pub(super) const RESERVE: u64 = 8 << 20;
-const PLENTY: u64 = 1 << 40;
+const AMPLE_FREE_BYTES: u64 = 1 << 40;
 
 /// Wraps a node's RPC handler to add network latency.
-struct Distant {
-    handler: Handler,
+struct DelayedHandler {
+    handler: RaftHandler,
     round_trip: Arc<AtomicU64>,
 }
 
-impl Service for Distant {
+impl Service for DelayedHandler {
     fn call(
         &self,
-        from: Caller,
-        lane: Lane,
+        from: PeerCaller,
+        channel: Channel,
         request: Bytes,
-    ) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         let half = Duration::from_millis(self.round_trip.load(Ordering::Relaxed) / 2);
         Box::pin(async move {
             tokio::time::sleep(half).await;
-            let answer = self.handler.call(from, lane, request).await;
+            let answer = self.handler.call(from, channel, request).await;
             tokio::time::sleep(half).await;
             answer
         })
@@ -78,8 +82,8 @@ impl Service for Distant {
         &self,
         from: u64,
         header: Bytes,
-        body: Incoming,
-    ) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+        body: UploadBody,
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         self.handler.receive(from, header, body)
     }
 }
@@ -91,12 +95,12 @@ struct RunningNode {
 }
 
 #[derive(Default)]
-struct AddressBook {
+struct TestAddresses {
     addresses: Mutex<BTreeMap<u64, String>>,
     hidden: AtomicBool,
 }
 
-impl Addresses for AddressBook {
+impl AddressBook for TestAddresses {
     fn peer_address(&self, node: NodeId) -> Option<String> {
         self.addresses.lock().expect("no panic").get(&node.0).cloned()
     }
@@ -109,13 +113,13 @@ impl Addresses for AddressBook {
     }
 }
 
-pub(super) fn soon() -> Instant {
+pub(super) fn test_deadline() -> Instant {
     Instant::now() + Duration::from_secs(20)
 }
 
 /// Waits for a condition, and fails the test if it does not come true.
-pub(super) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = soon();
+pub(super) async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = test_deadline();
     while !holds() {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -123,7 +127,7 @@ pub(super) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 /// Returns the sorted paths in `dir` that end with `ending`.
-pub(super) fn listed(dir: &Path, ending: &str) -> Vec<PathBuf> {
+pub(super) fn files_with_suffix(dir: &Path, ending: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).expect("read succeeds").flatten().map(|entry| entry.path());
     let mut found: Vec<_> =
         entries.filter(|path| path.to_string_lossy().ends_with(ending)).collect();
@@ -148,7 +152,9 @@ impl TestCluster {
             round_trips: (1..=nodes).map(|node| (node, Arc::default())).collect(),
             addresses: Arc::default(),
             adjust: |_| {},
-            disks: (1..=nodes).map(|node| (node, Arc::new(Disk(PLENTY.into())))).collect(),
+            disks: (1..=nodes)
+                .map(|node| (node, Arc::new(FakeDisk(AMPLE_FREE_BYTES.into()))))
+                .collect(),
             running: BTreeMap::new(),
             memory: None,
         }
@@ -174,20 +180,22 @@ impl TestCluster {
     }
 
     /// Sets the free space on a node's disk; `None` is plenty.
-    pub(super) fn leave(&self, node: u64, free: Option<u64>) {
-        self.disks[&node].0.store(free.unwrap_or(PLENTY), Ordering::Relaxed);
+    pub(super) fn set_free_space(&self, node: u64, free: Option<u64>) {
+        self.disks[&node].0.store(free.unwrap_or(AMPLE_FREE_BYTES), Ordering::Relaxed);
     }
 
     pub(super) async fn create(&mut self, node: u64) -> Replica {
         let peers = self.peers(node);
-        let created = Recovered::create(self.config(node), peers.clone(), self.addresses.clone());
+        let created =
+            RecoveredReplica::create(self.config(node), peers.clone(), self.addresses.clone());
         let created = created.await.expect("it is created");
         self.start(node, peers, created).await.expect("it starts").0
     }
 
     pub(super) async fn open(&mut self, node: u64) -> Result<(Replica, RecoveryReport), OpenError> {
         let peers = self.peers(node);
-        let opened = Recovered::open(self.config(node), peers.clone(), self.addresses.clone());
+        let opened =
+            RecoveredReplica::open(self.config(node), peers.clone(), self.addresses.clone());
         self.start(node, peers, opened.await?).await
     }
 
@@ -200,12 +208,15 @@ impl TestCluster {
         }
         let first = &replicas[0];
         first.initialise().await.expect("it is initialised");
-        first.propose(super::commands::initialise(), soon()).await.expect("the proposal commits");
+        first
+            .propose(super::commands::initialise(), test_deadline())
+            .await
+            .expect("the proposal commits");
         for node in &nodes[1..] {
-            first.add_learner(NodeId(*node), soon()).await.expect("the learner is added");
+            first.add_learner(NodeId(*node), test_deadline()).await.expect("the learner is added");
         }
         let voters = nodes.iter().copied().map(NodeId).collect();
-        first.set_voters(voters, soon()).await.expect("they vote");
+        first.set_voters(voters, test_deadline()).await.expect("they vote");
         replicas
     }
 
@@ -242,7 +253,7 @@ impl TestCluster {
 
     /// Hides the member list, so that a starting node cannot ask its peers whether it has lost
     /// data.
-    pub(super) fn hide(&self, yes: bool) {
+    pub(super) fn hide_members(&self, yes: bool) {
         self.addresses.hidden.store(yes, Ordering::Relaxed);
     }
 
@@ -260,7 +271,7 @@ impl TestCluster {
     pub(super) fn kill(&mut self, node: u64) {
         let running_node = self.running.remove(&node).expect("it runs");
         running_node.served.abort();
-        running_node.replica.abandon();
+        running_node.replica.crash();
     }
 
     pub(super) fn peers(&self, node: u64) -> Peers {
@@ -277,10 +288,10 @@ impl TestCluster {
         &mut self,
         node: u64,
         peers: Peers,
-        recovered: Recovered,
+        recovered: RecoveredReplica,
     ) -> Result<(Replica, RecoveryReport), OpenError> {
         let (stop, round_trip) = (CancellationToken::new(), Arc::clone(&self.round_trips[&node]));
-        let service = Arc::new(Distant { handler: recovered.handler(), round_trip });
+        let service = Arc::new(DelayedHandler { handler: recovered.handler(), round_trip });
         let (runtime, stopped) = (recovered.runtime(), stop.clone());
         let (address, served) = if let Some(memory) = &self.memory {
             let address = format!("node {node}");
@@ -302,17 +313,17 @@ impl TestCluster {
 
 /// Creates keys, starting with number 1, until a replica has purged its log beyond `index`. Returns
 /// how many.
-pub(super) async fn outgrow(leader: &Replica, purged: &Replica, index: u64) -> u64 {
-    let (mut deadline, mut number) = (soon(), 0);
+pub(super) async fn write_until_purged_past(leader: &Replica, purged: &Replica, index: u64) -> u64 {
+    let (mut deadline, mut number) = (test_deadline(), 0);
     while purged.status().purged_index <= index {
         // Start the timeout only once the log has passed `index`, because getting there depends on
         // machine speed.
         if leader.status().last_log_index <= index {
-            deadline = soon();
+            deadline = test_deadline();
         }
         assert!(Instant::now() < deadline, "nothing is purged: {:?}", purged.status());
         number += 1;
-        leader.propose(create_key(number), soon()).await.expect("the proposal commits");
+        leader.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
     number
 }
@@ -320,7 +331,7 @@ pub(super) async fn outgrow(leader: &Replica, purged: &Replica, index: u64) -> u
 /// Waits until one of the replicas reports that it is the leader, and returns it.
 pub(super) async fn leader_of(replicas: &[Replica]) -> Replica {
     let mut found = None;
-    until("one of them leads", || {
+    wait_until("one of them leads", || {
         found =
             replicas.iter().find(|replica| replica.status().role == crate::Role::Leader).cloned();
         found.is_some()
@@ -347,8 +358,8 @@ pub(super) fn copy(from: &Path, to: &Path) {
 }
 
 /// Retries creating a key until one of the replicas is the leader and commits it.
-pub(super) async fn commits(replicas: &[Replica], number: u64) {
-    let deadline = soon();
+pub(super) async fn commit_with_retry(replicas: &[Replica], number: u64) {
+    let deadline = test_deadline();
     loop {
         let moment = Instant::now() + Duration::from_secs(1);
         let Err(why) = leader_of(replicas).await.propose(create_key(number), moment).await else {
@@ -359,6 +370,6 @@ pub(super) async fn commits(replicas: &[Replica], number: u64) {
     }
 }
 
-pub(super) fn doubted_by(replica: &Replica) -> Option<u64> {
-    replica.watch_doubt().borrow().as_ref().map(|doubt| doubt.by.0)
+pub(super) fn fenced_by(replica: &Replica) -> Option<u64> {
+    replica.watch_fence().borrow().as_ref().map(|doubt| doubt.by.0)
 }

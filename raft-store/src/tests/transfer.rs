@@ -4,52 +4,56 @@ use std::fs;
 use std::io;
 
 use futures_util::stream::{self, StreamExt};
-use transport::{Bytes, CallError, Peers, Refusal};
+use transport::{Bytes, CallError, PeerRejection, Peers};
 
 use super::commands::{create_key, has_key};
-use super::test_cluster::{TestCluster, listed, soon, until, within};
+use super::test_cluster::{TestCluster, files_with_suffix, test_deadline, wait_until, within};
 use crate::consensus::messages::SnapshotHeader;
-use crate::consensus::network::PACE;
+use crate::consensus::network::SNAPSHOT_TIMEOUTS;
 use crate::snapshots::SnapshotReader;
 use crate::storage::codec::encode;
 use crate::types::Vote;
 
-const PIECE: usize = 1 << 10;
+const CHUNK_BYTES: usize = 1 << 10;
 
 /// Uploads a snapshot to a follower, using the leader's identity.
-struct Sender {
+struct SnapshotSender {
     peers: Peers,
     address: String,
     header: Bytes,
     bytes: Vec<u8>,
 }
 
-impl Sender {
+impl SnapshotSender {
     async fn send(
         &self,
         body: impl stream::Stream<Item = io::Result<Bytes>> + Send,
     ) -> Result<Bytes, CallError> {
-        self.peers.send(2, &self.address, self.header.clone(), body, PACE).await
+        self.peers.send(2, &self.address, self.header.clone(), body, SNAPSHOT_TIMEOUTS).await
     }
 
     fn pieces(&self) -> Vec<io::Result<Bytes>> {
         let piece = |piece: &[u8]| Ok(Bytes::copy_from_slice(piece));
-        self.bytes.chunks(PIECE).map(piece).collect()
+        self.bytes.chunks(CHUNK_BYTES).map(piece).collect()
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_a_whole_snapshot_is_taken_in() {
+async fn only_an_intact_snapshot_is_installed() {
     let mut cluster = TestCluster::new(2);
     let leader = cluster.create(1).await;
     leader.initialise().await.expect("it is initialised");
-    leader.propose(super::commands::initialise(), soon()).await.expect("the proposal commits");
+    leader
+        .propose(super::commands::initialise(), test_deadline())
+        .await
+        .expect("the proposal commits");
     for number in 1..=100 {
-        leader.propose(create_key(number), soon()).await.expect("the proposal commits");
+        leader.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
     }
-    leader.snapshot(soon()).await.expect("the snapshot is built");
-    let built =
-        listed(&cluster.dir(1).join("snapshots"), ".snapshot").pop().expect("one was built");
+    leader.snapshot(test_deadline()).await.expect("the snapshot is built");
+    let built = files_with_suffix(&cluster.dir(1).join("snapshots"), ".snapshot")
+        .pop()
+        .expect("one was built");
     let bytes = fs::read(&built).expect("read succeeds");
     let meta = SnapshotReader::new(&bytes[..]).expect("the value is valid").meta().clone();
     let vote = Vote::new_committed(leader.status().term, 1);
@@ -58,33 +62,39 @@ async fn only_a_whole_snapshot_is_taken_in() {
     let dir = cluster.dir(2).join("snapshots");
     let header = Bytes::from(encode(&SnapshotHeader { vote, meta }));
     let (peers, address) = (cluster.peers(1), cluster.address(2));
-    let mut sender = Sender { peers, address, header, bytes };
+    let mut sender = SnapshotSender { peers, address, header, bytes };
     let half = sender.pieces().len() / 2;
 
     let cut = sender.pieces().into_iter().take(half);
     let cut = cut.chain([Err(io::Error::other("the disk of the sender"))]);
     sender.send(stream::iter(cut)).await.expect_err("it was cut off");
-    until("nothing is left of it", || listed(&dir, ".tmp").is_empty()).await;
+    wait_until("nothing is left of it", || files_with_suffix(&dir, ".tmp").is_empty()).await;
 
-    sender.bytes[5 * PIECE] ^= 4;
-    let refused = sender.send(stream::iter(sender.pieces())).await;
-    assert!(matches!(refused, Err(CallError::Refused(Refusal::Invalid(_)))), "{refused:?}");
-    sender.bytes[5 * PIECE] ^= 4;
-    until("nothing is left of it", || listed(&dir, ".tmp").is_empty()).await;
-    assert!(listed(&dir, ".snapshot").is_empty());
+    sender.bytes[5 * CHUNK_BYTES] ^= 4;
+    let rejected = sender.send(stream::iter(sender.pieces())).await;
+    assert!(
+        matches!(rejected, Err(CallError::Rejected(PeerRejection::Invalid(_)))),
+        "{rejected:?}"
+    );
+    sender.bytes[5 * CHUNK_BYTES] ^= 4;
+    wait_until("nothing is left of it", || files_with_suffix(&dir, ".tmp").is_empty()).await;
+    assert!(files_with_suffix(&dir, ".snapshot").is_empty());
 
     // An upload that stalls is superseded by the next one, and the disk never holds two.
     let stalled = stream::iter(sender.pieces().into_iter().take(half)).chain(stream::pending());
     let whole = async {
-        until("the first has begun", || listed(&dir, ".tmp").len() == 1).await;
+        wait_until("the first has begun", || files_with_suffix(&dir, ".tmp").len() == 1).await;
         let sent = sender.send(stream::iter(sender.pieces())).await;
         sent.expect("it is taken in")
     };
     let both = Box::pin(async { tokio::join!(sender.send(stalled), whole) });
     let (stalled, _) = within(20, both).await;
-    assert!(matches!(stalled, Err(CallError::Refused(Refusal::Unavailable(_)))), "{stalled:?}");
-    assert!(listed(&dir, ".tmp").is_empty());
-    assert_eq!(listed(&dir, ".snapshot").len(), 1);
+    assert!(
+        matches!(stalled, Err(CallError::Rejected(PeerRejection::Unavailable(_)))),
+        "{stalled:?}"
+    );
+    assert!(files_with_suffix(&dir, ".tmp").is_empty());
+    assert_eq!(files_with_suffix(&dir, ".snapshot").len(), 1);
     assert!(receiver.read(|view| has_key(view, 100)));
     assert_eq!(receiver.status().state_digest, leader.status().state_digest);
     assert_eq!(receiver.status().recovery.path, crate::RecoveryPath::Created);

@@ -6,7 +6,7 @@ pub type NodeId = u64;
 /// The kind of traffic that a connection carries. Channels never share a connection, which avoids
 /// head-of-line blocking between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Lane {
+pub enum Channel {
     Raft,
     Snapshot,
     Forward,
@@ -15,16 +15,16 @@ pub enum Lane {
 
 /// The peer that sent a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Caller {
+pub enum PeerCaller {
     Member(NodeId),
     /// A peer that holds the key `spki` but is not a cluster member. It may use only the `Join`
     /// channel.
-    Stranger {
+    NonMember {
         spki: Vec<u8>,
     },
 }
 
-impl Lane {
+impl Channel {
     pub(crate) const ALL: [Self; 4] = [Self::Raft, Self::Snapshot, Self::Forward, Self::Join];
 
     /// Whether this channel's payloads can contain credentials or plaintext.

@@ -14,10 +14,10 @@ pub enum CallError {
     /// The request was sent but no response arrived. The peer may have processed it, or may still
     /// do so.
     #[error("the outcome is unknown: {0}")]
-    Unknown(#[from] Lost),
+    Unknown(#[from] ResponseLost),
     /// The peer rejected the request.
     #[error("the peer refused: {0}")]
-    Refused(#[from] Refusal),
+    Rejected(#[from] PeerRejection),
 }
 
 /// Why a request never reached the peer's service.
@@ -44,12 +44,12 @@ pub enum NotSent {
     #[error("the request has {bytes} bytes, but must not exceed {max}")]
     TooLarge { bytes: usize, max: usize },
     #[error("the snapshot channel carries uploads, not calls")]
-    WrongLane,
+    WrongChannel,
 }
 
 /// Why a request that was sent got no response.
 #[derive(Clone, Debug, Error)]
-pub enum Lost {
+pub enum ResponseLost {
     #[error("no answer before the deadline")]
     Deadline,
     #[error("the connection was lost: {0}")]
@@ -63,7 +63,7 @@ pub enum Lost {
 /// A peer's reason for rejecting a request without processing it. Sent between nodes, so add new
 /// variants only at the end.
 #[derive(Clone, Debug, Deserialize, Error, PartialEq, Eq, Serialize)]
-pub enum Refusal {
+pub enum PeerRejection {
     #[error("too many calls at a time")]
     Busy,
     #[error("denied: {0}")]
@@ -78,9 +78,9 @@ pub enum Refusal {
 
 /// Why an upload ended early.
 #[derive(Clone, Debug, Error)]
-pub enum UploadCut {
+pub enum UploadAborted {
     #[error("the sender disconnected: {0}")]
-    Vanished(String),
+    Disconnected(String),
     #[error("the sender is no longer a member")]
     Removed,
     #[error("this node is stopping")]

@@ -10,24 +10,24 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 use zeroize::{Zeroize, Zeroizing};
 
-use crate::channel::Lane;
-use crate::last_seen::Mark;
+use crate::channel::Channel;
+use crate::last_seen::LastSeen;
 
-const HEAD: usize = 13;
-const LENGTH: usize = 4;
-const BUFFER: usize = 64 << 10;
+const HEADER_BYTES: usize = 13;
+const LENGTH_BYTES: usize = 4;
+const BUFFER_BYTES: usize = 64 << 10;
 /// Payloads up to this size are copied into one buffer, to share a TLS record and a write.
 const COPIED_MAX: usize = 8 << 10;
 
 /// The frame type. The numeric values are part of the wire format and must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum FrameKind {
     /// The server's first frame. It confirms that the client is accepted, and carries the server's
     /// limits.
     Welcome = 0,
     Request = 1,
-    Answer = 2,
-    Refusal = 3,
+    Response = 2,
+    Rejection = 3,
     /// The service panicked: the outcome is unknown.
     Failure = 4,
     Ping = 5,
@@ -43,11 +43,11 @@ pub(crate) enum Kind {
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub(crate) id: u64,
-    pub(crate) kind: Kind,
+    pub(crate) kind: FrameKind,
     pub(crate) payload: Bytes,
 }
 
-/// The payload of [`Kind::Welcome`].
+/// The payload of [`FrameKind::Welcome`].
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub(crate) struct Welcome {
     pub(crate) frame_bytes_max: u32,
@@ -60,26 +60,26 @@ pub(crate) struct FrameReader<R> {
     stream: R,
     buffer: BytesMut,
     frame_bytes_max: usize,
-    pub(crate) silence_max: Duration,
+    pub(crate) idle_timeout: Duration,
     wipes: bool,
-    heard: Option<Mark>,
+    last_seen: Option<LastSeen>,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    pub(crate) fn new(stream: R, frame_bytes_max: usize, silence_max: Duration) -> Self {
-        let buffer = BytesMut::with_capacity(BUFFER);
-        Self { stream, buffer, frame_bytes_max, silence_max, wipes: false, heard: None }
+    pub(crate) fn new(stream: R, frame_bytes_max: usize, idle_timeout: Duration) -> Self {
+        let buffer = BytesMut::with_capacity(BUFFER_BYTES);
+        Self { stream, buffer, frame_bytes_max, idle_timeout, wipes: false, last_seen: None }
     }
 
     /// Enables zeroization if the channel carries credentials or plaintext. The read buffer is then
     /// wiped immediately, and each payload when it is dropped.
-    pub(crate) fn wiping(self, lane: Lane) -> Self {
-        Self { wipes: lane.carries_secrets(), ..self }
+    pub(crate) fn zeroize_for(self, channel: Channel) -> Self {
+        Self { wipes: channel.carries_secrets(), ..self }
     }
 
     /// Makes every successful read update the member's last-seen time.
-    pub(crate) fn marking(self, heard: Option<Mark>) -> Self {
-        Self { heard, ..self }
+    pub(crate) fn with_last_seen(self, last_seen: Option<LastSeen>) -> Self {
+        Self { last_seen, ..self }
     }
 
     #[cfg(test)]
@@ -96,8 +96,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 Err(missing) => missing,
             };
             // Memory is reserved only as bytes arrive: the claimed length may be wrong.
-            self.buffer.reserve(missing.clamp(BUFFER / 4, 1 << 20));
-            let read = timeout(self.silence_max, self.stream.read_buf(&mut self.buffer)).await;
+            self.buffer.reserve(missing.clamp(BUFFER_BYTES / 4, 1 << 20));
+            let read = timeout(self.idle_timeout, self.stream.read_buf(&mut self.buffer)).await;
             match read {
                 Err(_) => {
                     return Err(io::Error::new(
@@ -109,8 +109,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 Ok(Ok(0)) if self.buffer.is_empty() => return Ok(None),
                 Ok(Ok(0)) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(Ok(_)) => {
-                    if let Some(heard) = &self.heard {
-                        heard.now();
+                    if let Some(last_seen) = &self.last_seen {
+                        last_seen.touch();
                     }
                 }
             }
@@ -119,14 +119,14 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
 
     /// Parses a frame from the buffer, or returns how many more bytes are needed.
     fn parse(&mut self) -> io::Result<Result<Frame, usize>> {
-        let Some(mut head) = self.buffer.get(..HEAD) else {
-            return Ok(Err(HEAD - self.buffer.len()));
+        let Some(mut head) = self.buffer.get(..HEADER_BYTES) else {
+            return Ok(Err(HEADER_BYTES - self.buffer.len()));
         };
         let length = head.get_u32() as usize;
         let id = head.get_u64();
-        let kind = Kind::parse(head.get_u8())?;
+        let kind = FrameKind::parse(head.get_u8())?;
         let bytes = length
-            .checked_sub(HEAD - LENGTH)
+            .checked_sub(HEADER_BYTES - LENGTH_BYTES)
             .ok_or_else(|| invalid("the frame is shorter than its header"))?;
         if bytes > self.frame_bytes_max {
             return Err(invalid(&format!(
@@ -134,10 +134,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 self.frame_bytes_max
             )));
         }
-        if self.buffer.len() < HEAD + bytes {
-            return Ok(Err(HEAD + bytes - self.buffer.len()));
+        if self.buffer.len() < HEADER_BYTES + bytes {
+            return Ok(Err(HEADER_BYTES + bytes - self.buffer.len()));
         }
-        self.buffer.advance(HEAD);
+        self.buffer.advance(HEADER_BYTES);
         let mut arrived = self.buffer.split_to(bytes);
         let payload = if self.wipes {
             let payload = Zeroizing::new(arrived.to_vec());
@@ -161,24 +161,29 @@ pub(crate) struct FrameWriter<W> {
 
 impl<W: AsyncWrite + Unpin> FrameWriter<W> {
     pub(crate) fn new(stream: W) -> Self {
-        Self { stream, buffer: BytesMut::with_capacity(BUFFER), wipes: false }
+        Self { stream, buffer: BytesMut::with_capacity(BUFFER_BYTES), wipes: false }
     }
 
     /// Zeroizes the write buffer after each write if the channel carries credentials or plaintext.
-    pub(crate) fn wiping(self, lane: Lane) -> Self {
-        Self { wipes: lane.carries_secrets(), ..self }
+    pub(crate) fn zeroize_for(self, channel: Channel) -> Self {
+        Self { wipes: channel.carries_secrets(), ..self }
     }
 
     /// Writes a frame. It may stay in the buffer until [`Self::flush`].
-    pub(crate) async fn put(&mut self, id: u64, kind: Kind, payload: &[u8]) -> io::Result<()> {
-        let length = u32::try_from(payload.len() + HEAD - LENGTH)
+    pub(crate) async fn write_frame(
+        &mut self,
+        id: u64,
+        kind: FrameKind,
+        payload: &[u8],
+    ) -> io::Result<()> {
+        let length = u32::try_from(payload.len() + HEADER_BYTES - LENGTH_BYTES)
             .map_err(|_| invalid("the frame length does not fit in 32 bits"))?;
         self.buffer.put_u32(length);
         self.buffer.put_u64(id);
         self.buffer.put_u8(kind as u8);
         if payload.len() <= COPIED_MAX {
             self.buffer.put_slice(payload);
-            if self.buffer.len() < BUFFER - COPIED_MAX {
+            if self.buffer.len() < BUFFER_BYTES - COPIED_MAX {
                 return Ok(());
             }
             return self.drain().await;
@@ -208,13 +213,13 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
     }
 }
 
-impl Kind {
+impl FrameKind {
     fn parse(byte: u8) -> io::Result<Self> {
         Ok(match byte {
             0 => Self::Welcome,
             1 => Self::Request,
-            2 => Self::Answer,
-            3 => Self::Refusal,
+            2 => Self::Response,
+            3 => Self::Rejection,
             4 => Self::Failure,
             5 => Self::Ping,
             6 => Self::Pong,
@@ -239,24 +244,24 @@ mod tests {
 
     #[tokio::test]
     async fn frames_survive_any_fragmentation() {
-        let sent: Vec<(u64, Vec<u8>)> = [0, 1, 100, COPIED_MAX, COPIED_MAX + 1, BUFFER * 3]
+        let sent: Vec<(u64, Vec<u8>)> = [0, 1, 100, COPIED_MAX, COPIED_MAX + 1, BUFFER_BYTES * 3]
             .map(|n| (n as u64, vec![7; n]))
             .into();
         let mut wire = FrameWriter::new(Vec::new());
         for (id, payload) in &sent {
-            wire.put(*id, Kind::Request, payload).await.unwrap();
+            wire.write_frame(*id, FrameKind::Request, payload).await.unwrap();
         }
         wire.flush().await.unwrap();
         for piece in [1, 13, 4096, usize::MAX] {
             let (mut near, far) = tokio::io::duplex(1 << 20);
-            let mut reader = FrameReader::new(far, BUFFER * 3, LONG);
+            let mut reader = FrameReader::new(far, BUFFER_BYTES * 3, LONG);
             for bytes in wire.stream.chunks(piece.min(wire.stream.len())) {
                 near.write_all(bytes).await.unwrap();
             }
             drop(near);
             for (id, payload) in &sent {
                 let frame = reader.next().await.unwrap().unwrap();
-                assert_eq!((frame.id, frame.kind), (*id, Kind::Request), "pieces of {piece}");
+                assert_eq!((frame.id, frame.kind), (*id, FrameKind::Request), "pieces of {piece}");
                 assert!(frame.payload == payload[..], "payload {id}, pieces of {piece}");
             }
             assert!(reader.next().await.unwrap().is_none());
@@ -264,7 +269,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_frame_is_an_error() {
+    async fn malformed_frame_is_an_error() {
         let long = [0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1];
         let short = [0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 1, 1];
         let kind = [0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0, 1, 99];

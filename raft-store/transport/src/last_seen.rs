@@ -10,24 +10,24 @@ use tokio::time::Instant;
 use crate::channel::NodeId;
 
 #[derive(Debug, Default)]
-pub(crate) struct Heard(Mutex<HashMap<NodeId, Mark>>);
+pub(crate) struct LastSeenTable(Mutex<HashMap<NodeId, LastSeen>>);
 
 /// One member's last-seen time. All connections to the member share it through clones.
 #[derive(Clone, Debug)]
-pub(crate) struct Mark {
+pub(crate) struct LastSeen {
     /// When data first arrived from the member.
     first: Instant,
     /// The last-seen time, in milliseconds since the member was first seen.
     millis: Arc<AtomicU64>,
 }
 
-impl Heard {
+impl LastSeenTable {
     /// Records that `node` was seen just now, and returns a handle for further updates.
-    pub(crate) fn mark(&self, node: NodeId) -> Mark {
+    pub(crate) fn track(&self, node: NodeId) -> LastSeen {
         let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let first = || Mark { first: Instant::now(), millis: Arc::default() };
+        let first = || LastSeen { first: Instant::now(), millis: Arc::default() };
         let mark = marks.entry(node).or_insert_with(first).clone();
-        mark.now();
+        mark.touch();
         mark
     }
 
@@ -38,8 +38,8 @@ impl Heard {
     }
 }
 
-impl Mark {
-    pub(crate) fn now(&self) {
+impl LastSeen {
+    pub(crate) fn touch(&self) {
         let millis = u64::try_from(self.first.elapsed().as_millis()).unwrap_or(u64::MAX);
         self.millis.store(millis, Ordering::Relaxed);
     }
@@ -50,17 +50,17 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn all_connections_of_a_member_have_one_mark() {
-        let heard = Heard::default();
-        assert_eq!(heard.last(1), None);
-        let (one, other) = (heard.mark(1), heard.mark(1));
+    async fn connections_of_a_member_share_one_timestamp() {
+        let last_seen = LastSeenTable::default();
+        assert_eq!(last_seen.last(1), None);
+        let (one, other) = (last_seen.track(1), last_seen.track(1));
         tokio::time::advance(Duration::from_secs(5)).await;
-        one.now();
-        let last = heard.last(1).unwrap();
+        one.touch();
+        let last = last_seen.last(1).unwrap();
         assert_eq!(last, Instant::now());
         tokio::time::advance(Duration::from_secs(5)).await;
-        assert_eq!(heard.last(1), Some(last), "it is silent since");
-        other.now();
-        assert_eq!(heard.last(1), Some(Instant::now()));
+        assert_eq!(last_seen.last(1), Some(last), "it is silent since");
+        other.touch();
+        assert_eq!(last_seen.last(1), Some(Instant::now()));
     }
 }

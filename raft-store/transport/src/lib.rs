@@ -44,13 +44,15 @@ pub use bytes::Bytes;
 pub use futures_util::future::BoxFuture;
 pub use tokio_util::sync::CancellationToken;
 
-pub use crate::channel::{Caller, Lane, NodeId};
-pub use crate::error::{CallError, Lost, NotSent, Refusal, SetupError, SignError, UploadCut};
+pub use crate::channel::{Channel, NodeId, PeerCaller};
+pub use crate::error::{
+    CallError, NotSent, PeerRejection, ResponseLost, SetupError, SignError, UploadAborted,
+};
 pub use crate::identity::{Identity, Roster};
-pub use crate::incoming::Incoming;
+pub use crate::incoming::UploadBody;
 pub use crate::link::ByteStream;
-pub use crate::memory_key::{MemoryKey, is_signed};
-pub use crate::options::{Options, Pace};
-pub use crate::peers::{Introduction, Peers};
+pub use crate::memory_key::{MemoryKey, is_valid_signature};
+pub use crate::options::{Options, UploadTimeouts};
+pub use crate::peers::{JoinConnection, Peers};
 pub use crate::service::Service;
 pub use crate::transport::Listener;

@@ -4,13 +4,13 @@
 use std::sync::Arc;
 
 use crate::identity::Roster;
-use crate::last_seen::Heard;
+use crate::last_seen::LastSeenTable;
 use crate::options::Options;
 use crate::transport::Transport;
 
-pub(crate) struct Local {
+pub(crate) struct LocalEndpoint {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) roster: Arc<dyn Roster>,
     pub(crate) options: Options,
-    pub(crate) heard: Heard,
+    pub(crate) last_seen: LastSeenTable,
 }

@@ -49,7 +49,7 @@ impl Identity for MemoryKey {
 }
 
 /// Verifies a signature made by [`Identity::sign`] against the public key `spki`.
-pub fn is_signed(spki: &[u8], message: &[u8], signature: &[u8]) -> bool {
+pub fn is_valid_signature(spki: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let key = |spki: &[u8]| {
         UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, spki[P256_PREFIX.len() - 1..].to_vec())
     };
@@ -61,12 +61,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_is_of_one_key_and_one_message() {
+    fn signature_is_bound_to_key_and_message() {
         let [key, other] = [(); 2].map(|()| MemoryKey::generate().unwrap());
         let signature = key.sign(b"message").unwrap();
-        assert!(is_signed(key.spki(), b"message", &signature));
-        assert!(!is_signed(other.spki(), b"message", &signature));
-        assert!(!is_signed(key.spki(), b"massage", &signature));
-        assert!(!is_signed(b"no key", b"message", &signature));
+        assert!(is_valid_signature(key.spki(), b"message", &signature));
+        assert!(!is_valid_signature(other.spki(), b"message", &signature));
+        assert!(!is_valid_signature(key.spki(), b"massage", &signature));
+        assert!(!is_valid_signature(b"no key", b"message", &signature));
     }
 }

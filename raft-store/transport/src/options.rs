@@ -21,10 +21,10 @@ pub struct Options {
     /// How often the client sends a keepalive ping.
     pub ping_interval: Duration,
     /// A connection that receives no data for this long is closed, and its calls fail.
-    pub silence_max: Duration,
+    pub idle_timeout: Duration,
     /// The idle timeout when receiving an upload. It is longer because the sender may be waiting
     /// for its disk.
-    pub upload_silence_max: Duration,
+    pub upload_idle_timeout: Duration,
     /// How long shutdown waits for running calls to finish.
     pub drain_timeout: Duration,
     /// After a failed attempt to connect, calls fail at once for this long.
@@ -34,18 +34,18 @@ pub struct Options {
     pub handshakes_max: usize,
     /// The maximum number of connections from non-members, such as joining nodes. At the limit, a
     /// new one evicts an old one.
-    pub strangers_max: usize,
+    pub non_members_max: usize,
     /// The maximum lifetime of a connection from a non-member.
-    pub stranger_time_max: Duration,
+    pub non_member_lifetime: Duration,
 }
 
 /// The timeouts of a streamed upload.
 #[derive(Clone, Copy, Debug)]
-pub struct Pace {
+pub struct UploadTimeouts {
     /// The time allowed to read each chunk from the source, and again to send it.
     pub chunk: Duration,
     /// The time allowed for the response after the last chunk is sent.
-    pub answer: Duration,
+    pub response: Duration,
 }
 
 impl Default for Options {
@@ -56,13 +56,13 @@ impl Default for Options {
             connect_timeout: Duration::from_secs(1),
             handshake_timeout: Duration::from_secs(3),
             ping_interval: Duration::from_secs(1),
-            silence_max: Duration::from_secs(4),
-            upload_silence_max: Duration::from_secs(30),
+            idle_timeout: Duration::from_secs(4),
+            upload_idle_timeout: Duration::from_secs(30),
             drain_timeout: Duration::from_secs(2),
             backoff: Duration::from_millis(20),
             handshakes_max: 128,
-            strangers_max: 16,
-            stranger_time_max: Duration::from_secs(10),
+            non_members_max: 16,
+            non_member_lifetime: Duration::from_secs(10),
         }
     }
 }
@@ -79,7 +79,7 @@ impl Options {
         if self.handshakes_max == 0 || self.ping_interval.is_zero() {
             return Err(SetupError::Options("handshakes_max and ping_interval must not be zero"));
         }
-        if self.silence_max <= self.ping_interval {
+        if self.idle_timeout <= self.ping_interval {
             return Err(SetupError::Options("the idle timeout must be longer than ping_interval"));
         }
         Ok(())

@@ -10,35 +10,35 @@ use futures_util::Stream;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use crate::channel::{Lane, NodeId};
-use crate::client::connection::Connection;
+use crate::channel::{Channel, NodeId};
+use crate::client::connection::ClientConnection;
 use crate::client::dial::dial;
-use crate::client::pool::Pool;
+use crate::client::pool::ConnectionPool;
 use crate::client::upload;
 use crate::error::{CallError, NotSent, SetupError};
 use crate::identity::{Identity, Roster};
-use crate::last_seen::Heard;
-use crate::local::Local;
-use crate::options::{Options, Pace};
-use crate::serve::{self, Inbound};
+use crate::last_seen::LastSeenTable;
+use crate::local::LocalEndpoint;
+use crate::options::{Options, UploadTimeouts};
+use crate::serve::{self, InboundConnections};
 use crate::service::Service;
-use crate::tls::Tls;
-use crate::transport::{Expect, Listener, Transport};
+use crate::tls::TlsTransport;
+use crate::transport::{ExpectedKey, Listener, Transport};
 
 /// This node's endpoint for calling and serving its peers. Clones share the connections.
 #[derive(Clone)]
 pub struct Peers {
-    local: Arc<Local>,
-    pool: Pool,
-    inbound: Arc<Inbound>,
+    local: Arc<LocalEndpoint>,
+    pool: ConnectionPool,
+    inbound: Arc<InboundConnections>,
 }
 
 /// A joining node's connection to a server whose key it does not know yet. The caller must decide
 /// from the first response whether to trust `server_spki`.
 #[derive(Debug)]
-pub struct Introduction {
+pub struct JoinConnection {
     pub server_spki: Vec<u8>,
-    connection: Connection,
+    connection: ClientConnection,
 }
 
 impl Peers {
@@ -48,18 +48,23 @@ impl Peers {
         roster: Arc<dyn Roster>,
         options: Options,
     ) -> Result<Self, SetupError> {
-        let tls = Tls::new(identity, &roster)?;
-        Self::over(Arc::new(tls), roster, options)
+        let tls = TlsTransport::new(identity, &roster)?;
+        Self::with_transport(Arc::new(tls), roster, options)
     }
 
-    pub(crate) fn over(
+    pub(crate) fn with_transport(
         transport: Arc<dyn Transport>,
         roster: Arc<dyn Roster>,
         options: Options,
     ) -> Result<Self, SetupError> {
         options.check()?;
-        let local = Arc::new(Local { transport, roster, options, heard: Heard::default() });
-        Ok(Self { local, pool: Pool::default(), inbound: Arc::default() })
+        let local = Arc::new(LocalEndpoint {
+            transport,
+            roster,
+            options,
+            last_seen: LastSeenTable::default(),
+        });
+        Ok(Self { local, pool: ConnectionPool::default(), inbound: Arc::default() })
     }
 
     /// Serves until `stop` is cancelled or the future is dropped. Then it accepts nothing more,
@@ -82,16 +87,17 @@ impl Peers {
         &self,
         to: NodeId,
         address: &str,
-        lane: Lane,
+        channel: Channel,
         request: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, CallError> {
-        if lane == Lane::Snapshot {
-            return Err(NotSent::WrongLane.into());
+        if channel == Channel::Snapshot {
+            return Err(NotSent::WrongChannel.into());
         }
         let mut retry = true;
         loop {
-            let connection = self.pool.connection(&self.local, to, address, lane, deadline).await?;
+            let connection =
+                self.pool.connection(&self.local, to, address, channel, deadline).await?;
             match connection.call(request.clone(), deadline).await {
                 // The connection had closed before the request was sent: try once more on a new
                 // one.
@@ -112,38 +118,38 @@ impl Peers {
         address: &str,
         header: Bytes,
         body: impl Stream<Item = io::Result<Bytes>> + Send,
-        pace: Pace,
+        timeouts: UploadTimeouts,
     ) -> Result<Bytes, CallError> {
         if self.local.roster.spki(to).is_none() {
             return Err(NotSent::NoSuchNode(to).into());
         }
-        let dialed = dial(&self.local, address, Lane::Snapshot, Expect::Member(to)).await?;
-        upload::send(dialed, header, body, pace).await
+        let dialed = dial(&self.local, address, Channel::Snapshot, ExpectedKey::Member(to)).await?;
+        upload::send(dialed, header, body, timeouts).await
     }
 
     /// Connects to the `Join` channel of a server whose public key is not known yet.
-    pub async fn introduce(
+    pub async fn connect_for_join(
         &self,
         address: &str,
         deadline: Instant,
-    ) -> Result<Introduction, CallError> {
-        let dialing = dial(&self.local, address, Lane::Join, Expect::AnyKey);
+    ) -> Result<JoinConnection, CallError> {
+        let dialing = dial(&self.local, address, Channel::Join, ExpectedKey::AnyKey);
         let dialed = timeout_at(deadline, dialing).await.map_err(|_| NotSent::Deadline)??;
         let server_spki = dialed.spki.clone();
-        let connection = Connection::start(dialed, self.local.options.ping_interval);
-        Ok(Introduction { server_spki, connection })
+        let connection = ClientConnection::start(dialed, self.local.options.ping_interval);
+        Ok(JoinConnection { server_spki, connection })
     }
 
     /// Returns when data last arrived from a member, or `None` if none has since startup.
-    pub fn last_heard(&self, node: NodeId) -> Option<Instant> {
-        self.local.heard.last(node)
+    pub fn last_seen(&self, node: NodeId) -> Option<Instant> {
+        self.local.last_seen.last(node)
     }
 
     /// Closes all connections to and from a member. Call this after removing the member from the
     /// cluster.
-    pub fn forget(&self, node: NodeId) {
-        self.pool.forget(node);
-        self.inbound.cut(node);
+    pub fn disconnect(&self, node: NodeId) {
+        self.pool.disconnect(node);
+        self.inbound.disconnect(node);
     }
 }
 
@@ -153,7 +159,7 @@ impl fmt::Debug for Peers {
     }
 }
 
-impl Introduction {
+impl JoinConnection {
     pub async fn call(&self, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
         self.connection.call(request, deadline).await
     }

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use crate::channel::{Caller, Lane, NodeId};
-use crate::error::Refusal;
-use crate::incoming::Incoming;
+use crate::channel::{Channel, NodeId, PeerCaller};
+use crate::error::PeerRejection;
+use crate::incoming::UploadBody;
 
 /// Handles requests from peers. A call runs to completion even if the client disconnects. If it
 /// panics, the client gets [`CallError::Unknown`](crate::CallError::Unknown).
@@ -14,10 +14,10 @@ pub trait Service: Send + Sync + 'static {
     /// that the request had no effect.
     fn call(
         &self,
-        from: Caller,
-        lane: Lane,
+        from: PeerCaller,
+        channel: Channel,
         request: Bytes,
-    ) -> BoxFuture<'_, Result<Bytes, Refusal>>;
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>>;
 
     /// Handles an upload on the snapshot channel. The sender is slowed to the rate at which `body`
     /// is read.
@@ -25,6 +25,6 @@ pub trait Service: Send + Sync + 'static {
         &self,
         from: NodeId,
         header: Bytes,
-        body: Incoming,
-    ) -> BoxFuture<'_, Result<Bytes, Refusal>>;
+        body: UploadBody,
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>>;
 }

@@ -19,10 +19,10 @@ use rustls::{
 use rustls_pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-use crate::channel::Lane;
+use crate::channel::Channel;
 use crate::error::SetupError;
 use crate::identity::{Identity, Roster};
-use crate::transport::Expect;
+use crate::transport::ExpectedKey;
 
 /// The fixed DER prefix of a P-256 `SubjectPublicKeyInfo` (RFC 5480), including the 0x04 tag of an
 /// uncompressed point. Only this encoding is accepted, so keys can be compared as bytes.
@@ -33,9 +33,9 @@ pub(crate) const P256_PREFIX: [u8; 27] = [
 const P256_SPKI: usize = P256_PREFIX.len() + 64;
 const SCHEME: SignatureScheme = SignatureScheme::ECDSA_NISTP256_SHA256;
 
-pub(crate) struct Tls {
+pub(crate) struct TlsTransport {
     provider: Arc<CryptoProvider>,
-    key: Arc<OwnKey>,
+    key: Arc<KeyResolver>,
     roster: Arc<dyn Roster>,
     raft: Arc<ServerConfig>,
     snapshot: Arc<ServerConfig>,
@@ -43,7 +43,7 @@ pub(crate) struct Tls {
     join: Arc<ServerConfig>,
 }
 
-impl Tls {
+impl TlsTransport {
     pub(crate) fn new(
         identity: Arc<dyn Identity>,
         roster: &Arc<dyn Roster>,
@@ -53,37 +53,41 @@ impl Tls {
         }
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let certified = certified(Arc::clone(&identity));
-        let key = Arc::new(OwnKey { identity: SlotKey(identity), certified });
-        let server = |lane| server_config(&provider, &key, lane, roster);
+        let key = Arc::new(KeyResolver { identity: IdentitySigner(identity), certified });
+        let server = |channel| server_config(&provider, &key, channel, roster);
         Ok(Self {
-            raft: server(Lane::Raft)?,
-            snapshot: server(Lane::Snapshot)?,
-            forward: server(Lane::Forward)?,
-            join: server(Lane::Join)?,
+            raft: server(Channel::Raft)?,
+            snapshot: server(Channel::Snapshot)?,
+            forward: server(Channel::Forward)?,
+            join: server(Channel::Join)?,
             roster: Arc::clone(roster),
             provider,
             key,
         })
     }
 
-    pub(crate) fn server(&self, lane: Lane) -> Arc<ServerConfig> {
-        Arc::clone(match lane {
-            Lane::Raft => &self.raft,
-            Lane::Snapshot => &self.snapshot,
-            Lane::Forward => &self.forward,
-            Lane::Join => &self.join,
+    pub(crate) fn server(&self, channel: Channel) -> Arc<ServerConfig> {
+        Arc::clone(match channel {
+            Channel::Raft => &self.raft,
+            Channel::Snapshot => &self.snapshot,
+            Channel::Forward => &self.forward,
+            Channel::Join => &self.join,
         })
     }
 
-    pub(crate) fn client(&self, lane: Lane, expect: Expect) -> Result<ClientConfig, Error> {
+    pub(crate) fn client(
+        &self,
+        channel: Channel,
+        expect: ExpectedKey,
+    ) -> Result<ClientConfig, Error> {
         let algorithms = self.provider.signature_verification_algorithms;
-        let verifier = ServerKey { expect, roster: Arc::clone(&self.roster), algorithms };
+        let verifier = ServerKeyVerifier { expect, roster: Arc::clone(&self.roster), algorithms };
         let mut config = ClientConfig::builder_with_provider(Arc::clone(&self.provider))
             .with_protocol_versions(&[&TLS13])?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(verifier))
             .with_client_cert_resolver(self.key.clone());
-        config.alpn_protocols = vec![lane.protocol().into()];
+        config.alpn_protocols = vec![channel.protocol().into()];
         config.enable_sni = false;
         config.resumption = Resumption::disabled();
         Ok(config)
@@ -92,12 +96,12 @@ impl Tls {
 
 fn server_config(
     provider: &Arc<CryptoProvider>,
-    key: &Arc<OwnKey>,
-    lane: Lane,
+    key: &Arc<KeyResolver>,
+    channel: Channel,
     roster: &Arc<dyn Roster>,
 ) -> Result<Arc<ServerConfig>, Error> {
-    let verifier = ClientKey {
-        lane,
+    let verifier = ClientKeyVerifier {
+        channel,
         roster: Arc::clone(roster),
         algorithms: provider.signature_verification_algorithms,
     };
@@ -105,7 +109,7 @@ fn server_config(
         .with_protocol_versions(&[&TLS13])?
         .with_client_cert_verifier(Arc::new(verifier))
         .with_cert_resolver(key.clone());
-    config.alpn_protocols = vec![lane.protocol().into()];
+    config.alpn_protocols = vec![channel.protocol().into()];
     // Disable resumption, which would skip both client authentication and the membership check.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
@@ -121,20 +125,20 @@ pub(crate) fn is_p256(spki: &[u8]) -> bool {
 /// Selects the key for each handshake: the node's identity key, or its fallback key while the
 /// identity key cannot sign.
 #[derive(Debug)]
-struct OwnKey {
-    identity: SlotKey,
+struct KeyResolver {
+    identity: IdentitySigner,
     certified: Arc<CertifiedKey>,
 }
 
-impl OwnKey {
-    fn now(&self) -> Arc<CertifiedKey> {
+impl KeyResolver {
+    fn current(&self) -> Arc<CertifiedKey> {
         self.identity.0.delegate().map_or_else(|| Arc::clone(&self.certified), certified)
     }
 }
 
-impl ResolvesClientCert for OwnKey {
+impl ResolvesClientCert for KeyResolver {
     fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        Some(self.now())
+        Some(self.current())
     }
 
     fn only_raw_public_keys(&self) -> bool {
@@ -146,9 +150,9 @@ impl ResolvesClientCert for OwnKey {
     }
 }
 
-impl ResolvesServerCert for OwnKey {
+impl ResolvesServerCert for KeyResolver {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(self.now())
+        Some(self.current())
     }
 
     fn only_raw_public_keys(&self) -> bool {
@@ -158,23 +162,23 @@ impl ResolvesServerCert for OwnKey {
 
 fn certified(identity: Arc<dyn Identity>) -> Arc<CertifiedKey> {
     let spki = CertificateDer::from(identity.spki().to_vec());
-    Arc::new(CertifiedKey::new(vec![spki], Arc::new(SlotKey(identity))))
+    Arc::new(CertifiedKey::new(vec![spki], Arc::new(IdentitySigner(identity))))
 }
 
 /// Checks a server's key, on the client.
-struct ServerKey {
-    expect: Expect,
+struct ServerKeyVerifier {
+    expect: ExpectedKey,
     roster: Arc<dyn Roster>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl fmt::Debug for ServerKey {
+impl fmt::Debug for ServerKeyVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ServerKey").field("expect", &self.expect).finish_non_exhaustive()
     }
 }
 
-impl ServerCertVerifier for ServerKey {
+impl ServerCertVerifier for ServerKeyVerifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -185,10 +189,10 @@ impl ServerCertVerifier for ServerKey {
     ) -> Result<ServerCertVerified, Error> {
         one_p256_key(end_entity, intermediates)?;
         match self.expect {
-            Expect::Member(node) if self.roster.node(end_entity) != Some(node) => {
+            ExpectedKey::Member(node) if self.roster.node(end_entity) != Some(node) => {
                 Err(not_admitted())
             }
-            Expect::Member(_) | Expect::AnyKey => Ok(ServerCertVerified::assertion()),
+            ExpectedKey::Member(_) | ExpectedKey::AnyKey => Ok(ServerCertVerified::assertion()),
         }
     }
 
@@ -220,19 +224,19 @@ impl ServerCertVerifier for ServerKey {
 }
 
 /// Checks a client's key, on the server.
-struct ClientKey {
-    lane: Lane,
+struct ClientKeyVerifier {
+    channel: Channel,
     roster: Arc<dyn Roster>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl fmt::Debug for ClientKey {
+impl fmt::Debug for ClientKeyVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientKey").field("lane", &self.lane).finish_non_exhaustive()
+        f.debug_struct("ClientKey").field("lane", &self.channel).finish_non_exhaustive()
     }
 }
 
-impl ClientCertVerifier for ClientKey {
+impl ClientCertVerifier for ClientKeyVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -244,12 +248,14 @@ impl ClientCertVerifier for ClientKey {
         _now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         one_p256_key(end_entity, intermediates)?;
-        match self.lane {
-            Lane::Join => Ok(ClientCertVerified::assertion()),
-            Lane::Raft | Lane::Snapshot | Lane::Forward => match self.roster.node(end_entity) {
-                Some(_) => Ok(ClientCertVerified::assertion()),
-                None => Err(not_admitted()),
-            },
+        match self.channel {
+            Channel::Join => Ok(ClientCertVerified::assertion()),
+            Channel::Raft | Channel::Snapshot | Channel::Forward => {
+                match self.roster.node(end_entity) {
+                    Some(_) => Ok(ClientCertVerified::assertion()),
+                    None => Err(not_admitted()),
+                }
+            }
         }
     }
 
@@ -305,15 +311,15 @@ fn verify(
 
 /// Lets rustls sign with the identity key.
 #[derive(Clone)]
-struct SlotKey(Arc<dyn Identity>);
+struct IdentitySigner(Arc<dyn Identity>);
 
-impl fmt::Debug for SlotKey {
+impl fmt::Debug for IdentitySigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("SlotKey(..)")
     }
 }
 
-impl SigningKey for SlotKey {
+impl SigningKey for IdentitySigner {
     fn choose_scheme(&self, offered: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
         offered.contains(&SCHEME).then(|| Box::new(self.clone()) as Box<dyn Signer>)
     }
@@ -327,7 +333,7 @@ impl SigningKey for SlotKey {
     }
 }
 
-impl Signer for SlotKey {
+impl Signer for IdentitySigner {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
         // Use `block_in_place`, so that a hung HSM delays only this handshake and not Raft's tasks.
         let signed = match Handle::try_current().map(|handle| handle.runtime_flavor()) {

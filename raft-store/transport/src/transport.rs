@@ -8,12 +8,12 @@ use std::net::{IpAddr, SocketAddr};
 
 use futures_util::future::BoxFuture;
 
-use crate::channel::{Lane, NodeId};
-use crate::link::{ByteStream, Link};
+use crate::channel::{Channel, NodeId};
+use crate::link::{AuthenticatedLink, ByteStream};
 
 /// Which public key the client accepts from the server.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Expect {
+pub(crate) enum ExpectedKey {
     /// Only a key that belongs to this member.
     Member(NodeId),
     /// Any key. The caller must check it after the handshake.
@@ -33,13 +33,13 @@ pub(crate) trait Transport: Send + Sync + 'static {
     fn connect(
         &self,
         stream: Box<dyn ByteStream>,
-        lane: Lane,
-        expect: Expect,
-    ) -> BoxFuture<'_, io::Result<Link>>;
+        channel: Channel,
+        expect: ExpectedKey,
+    ) -> BoxFuture<'_, io::Result<AuthenticatedLink>>;
 
     /// Runs the server handshake. Fails unless the client's key is allowed on the requested
     /// channel.
-    fn accept(&self, stream: Box<dyn ByteStream>) -> BoxFuture<'_, io::Result<Link>>;
+    fn accept(&self, stream: Box<dyn ByteStream>) -> BoxFuture<'_, io::Result<AuthenticatedLink>>;
 }
 
 /// Accepts connections, before their handshake.

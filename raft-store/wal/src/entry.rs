@@ -8,7 +8,7 @@ use crate::files::{Files, RealFiles};
 /// The cluster and node that own a log. Every file records them, so that another node's files are
 /// rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Identity {
+pub struct LogOwner {
     pub cluster: [u8; 16],
     pub node: u64,
 }
@@ -16,7 +16,7 @@ pub struct Identity {
 /// The configuration of a write-ahead log.
 #[derive(Clone, Debug)]
 pub struct Options {
-    pub identity: Identity,
+    pub identity: LogOwner,
     /// The size of each segment file. A larger entry gets a segment sized to fit.
     pub segment_bytes: u64,
     /// How long the log must be idle before its durable end is recorded in the tail marker file.
@@ -31,7 +31,7 @@ pub struct Options {
 }
 
 impl Options {
-    pub fn new(identity: Identity) -> Self {
+    pub fn new(identity: LogOwner) -> Self {
         Self {
             identity,
             segment_bytes: 64 << 20,
@@ -53,7 +53,7 @@ pub struct Entry {
 
 /// The last purged entry. `note` holds opaque bytes that the caller stores with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Purged {
+pub struct PurgePoint {
     pub index: u64,
     pub term: u64,
     pub note: Vec<u8>,
@@ -61,10 +61,10 @@ pub struct Purged {
 
 /// The state of the log as found by recovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Recovered {
+pub struct RecoveredLog {
     pub vote: Option<Vec<u8>>,
     pub committed: Option<Vec<u8>>,
-    pub purged: Option<Purged>,
+    pub purged: Option<PurgePoint>,
     /// The index and term of the last entry or, if the log is empty, of the last purged entry.
     pub last: Option<(u64, u64)>,
     /// Index of the first readable entry.
@@ -78,7 +78,7 @@ pub struct Recovered {
 pub struct LogState {
     pub vote: Option<Vec<u8>>,
     pub committed: Option<Vec<u8>>,
-    pub purged: Option<Purged>,
+    pub purged: Option<PurgePoint>,
     /// The index and term of the last entry or, if the log is empty, of the last purged entry.
     pub last: Option<(u64, u64)>,
     pub first: Option<u64>,

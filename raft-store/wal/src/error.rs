@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::entry::Identity;
+use crate::entry::LogOwner;
 
 /// An error from creating or opening a log.
 #[derive(Debug, thiserror::Error)]
@@ -13,7 +13,7 @@ pub enum OpenError {
         "the log belongs to node {} of cluster {:02x?}, expected node {} of cluster {:02x?}",
         found.node, found.cluster, expected.node, expected.cluster
     )]
-    Foreign { found: Identity, expected: Identity },
+    WrongOwner { found: LogOwner, expected: LogOwner },
     #[error("{} has format {found}, this program reads up to {supported}", file.display())]
     NewerFormat { file: PathBuf, found: u32, supported: u32 },
     #[error("{} is damaged at byte {offset}: {what}. {advice}", file.display())]

@@ -17,7 +17,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
-use self::disk::{Disk, Inode, Naming, sectors, write_at};
+use self::disk::{DirChange, DiskState, Inode, sectors, write_at};
 pub use self::disk::{Failure, Operation};
 pub use self::random::Random;
 use crate::files::{DataFile, Files};
@@ -33,7 +33,7 @@ pub enum Unsynced {
 
 /// An in-memory file system with fault injection. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct FaultFiles(Arc<Mutex<Disk>>);
+pub struct FaultFiles(Arc<Mutex<DiskState>>);
 
 impl FaultFiles {
     pub fn new() -> Self {
@@ -61,18 +61,18 @@ impl FaultFiles {
     }
 
     /// Limits the total size to which files can grow from now on.
-    pub fn limit(&self, bytes: Option<usize>) {
+    pub fn set_capacity(&self, bytes: Option<usize>) {
         self.lock().capacity = bytes;
     }
 
     /// Delays every file operation of this kind.
-    pub fn slow(&self, operation: Operation, delay: Duration) {
+    pub fn set_delay(&self, operation: Operation, delay: Duration) {
         self.lock().delays.insert(operation, delay);
     }
 
     /// Runs an operation on a real file, but counts it and injects faults as if it were on this
     /// simulated disk.
-    pub fn elsewhere<T>(
+    pub fn run_external<T>(
         &self,
         operation: Operation,
         act: impl FnOnce() -> io::Result<T>,
@@ -91,11 +91,11 @@ impl FaultFiles {
             Unsynced::Torn(_) => coin.toss(),
         };
         let mut names = disk.durable_names.clone();
-        for naming in &disk.unsynced_names {
+        for change in &disk.unsynced_names {
             if !keeps() {
                 break;
             }
-            naming.apply(&mut names);
+            change.apply(&mut names);
         }
         let mut inodes = Vec::new();
         for inode in &disk.inodes {
@@ -111,7 +111,12 @@ impl FaultFiles {
         }
         drop(disk);
         let durable_names = names.clone();
-        Self(Arc::new(Mutex::new(Disk { inodes, names, durable_names, ..Disk::default() })))
+        Self(Arc::new(Mutex::new(DiskState {
+            inodes,
+            names,
+            durable_names,
+            ..DiskState::default()
+        })))
     }
 
     /// Returns a copy of the disk as a restarted process would see it, with unsynced data intact
@@ -119,12 +124,12 @@ impl FaultFiles {
     #[must_use]
     pub fn after_restart(&self) -> Self {
         let disk = self.lock();
-        Self(Arc::new(Mutex::new(Disk {
+        Self(Arc::new(Mutex::new(DiskState {
             inodes: disk.inodes.clone(),
             names: disk.names.clone(),
             durable_names: disk.durable_names.clone(),
             unsynced_names: disk.unsynced_names.clone(),
-            ..Disk::default()
+            ..DiskState::default()
         })))
     }
 
@@ -148,13 +153,13 @@ impl FaultFiles {
     }
 
     /// Durably deletes a file, bypassing fault injection.
-    pub fn lose(&self, path: &Path) {
+    pub fn delete(&self, path: &Path) {
         let mut disk = self.lock();
         disk.names.remove(path);
         disk.durable_names.remove(path);
     }
 
-    fn lock(&self) -> MutexGuard<'_, Disk> {
+    fn lock(&self) -> MutexGuard<'_, DiskState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -162,7 +167,7 @@ impl FaultFiles {
     fn change<T>(
         &self,
         operation: Operation,
-        act: impl FnOnce(&mut Disk) -> io::Result<T>,
+        act: impl FnOnce(&mut DiskState) -> io::Result<T>,
     ) -> io::Result<T> {
         let delay = self.lock().delays.get(&operation).copied();
         if let Some(delay) = delay {
@@ -185,7 +190,7 @@ impl FaultFiles {
             Some(_) | None => {}
         }
         match disk.failures.remove(&number) {
-            Some(Failure::Broken) => {
+            Some(Failure::Io) => {
                 if operation == Operation::Sync {
                     // As on Linux, a failed fsync marks the dirty pages clean, so a retry writes
                     // nothing.
@@ -199,7 +204,7 @@ impl FaultFiles {
     }
 
     /// Whether the simulated crash has happened.
-    pub fn stopped(&self) -> bool {
+    pub fn has_crashed(&self) -> bool {
         let disk = self.lock();
         disk.crash_at.is_some_and(|crash| disk.operations > crash)
     }
@@ -215,7 +220,7 @@ impl Files for FaultFiles {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        if self.stopped() {
+        if self.has_crashed() {
             return Err(crashed());
         }
         let disk = self.lock();
@@ -224,7 +229,7 @@ impl Files for FaultFiles {
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DataFile>> {
-        if self.stopped() {
+        if self.has_crashed() {
             return Err(crashed());
         }
         let inode = self.lock().names.get(path).copied();
@@ -235,7 +240,7 @@ impl Files for FaultFiles {
         let inode = self.change(Operation::Create, |disk| {
             disk.inodes.push(Inode::default());
             let inode = disk.inodes.len() - 1;
-            disk.name(Naming::Link(path.to_owned(), inode));
+            disk.change_dir(DirChange::Link(path.to_owned(), inode));
             Ok(inode)
         })?;
         Ok(self.handle(inode))
@@ -246,7 +251,7 @@ impl Files for FaultFiles {
             if !disk.names.contains_key(source) {
                 return Err(io::ErrorKind::NotFound.into());
             }
-            disk.name(Naming::Rename(source.to_owned(), target.to_owned()));
+            disk.change_dir(DirChange::Rename(source.to_owned(), target.to_owned()));
             Ok(())
         })
     }
@@ -256,7 +261,7 @@ impl Files for FaultFiles {
             if !disk.names.contains_key(path) {
                 return Err(io::ErrorKind::NotFound.into());
             }
-            disk.name(Naming::Unlink(path.to_owned()));
+            disk.change_dir(DirChange::Unlink(path.to_owned()));
             Ok(())
         })
     }
@@ -269,7 +274,7 @@ impl Files for FaultFiles {
                 return Err(io::ErrorKind::NotFound.into());
             }
             for path in within {
-                disk.name(Naming::Unlink(path));
+                disk.change_dir(DirChange::Unlink(path));
             }
             Ok(())
         })
@@ -295,7 +300,7 @@ impl DataFile for FaultFile {
     }
 
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        if self.files.stopped() {
+        if self.files.has_crashed() {
             return Err(crashed());
         }
         let disk = self.files.lock();
@@ -342,7 +347,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_synced_is_sure_to_survive() {
+    fn only_synced_data_is_sure_to_survive() {
         let disk = FaultFiles::new();
         let path = Path::new("/d/f");
         let file = disk.create(path).unwrap();
@@ -360,7 +365,7 @@ mod tests {
             (0..64).map(|seed| disk.after_crash(Unsynced::Torn(seed)).bytes(path)).collect();
         assert_eq!(torn.len(), 8, "three sectors, each there or not");
 
-        disk.fail_at(disk.operations(), Failure::Broken);
+        disk.fail_at(disk.operations(), Failure::Io);
         assert!(file.sync_data().is_err());
         assert!(file.sync_data().is_ok());
         assert_eq!(disk.bytes(path).unwrap()[100], 2, "still to be read");

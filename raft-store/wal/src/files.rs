@@ -8,7 +8,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::exhaustion::outlast;
+use crate::exhaustion::retry_while_exhausted;
 
 /// The file system operations that the log and the replica need.
 pub trait Files: Debug + Send + Sync {
@@ -35,7 +35,7 @@ pub trait DataFile: Debug + Send + Sync {
     /// Makes written bytes durable. After an error their state is unknown.
     fn sync_data(&self) -> io::Result<()>;
     /// Truncates the file to `length` to free disk space. Implementations may do nothing.
-    fn give_back(&self, length: u64) -> io::Result<()> {
+    fn shrink_to(&self, length: u64) -> io::Result<()> {
         let _ = length;
         Ok(())
     }
@@ -54,20 +54,22 @@ impl Files for RealFiles {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        outlast(|| fs::read_dir(dir))?
+        retry_while_exhausted(|| fs::read_dir(dir))?
             .map(|found| Ok(found?.file_name().to_string_lossy().into_owned()))
             .collect()
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DataFile>> {
-        Ok(Arc::new(outlast(|| fs::OpenOptions::new().read(true).write(true).open(path))?))
+        Ok(Arc::new(retry_while_exhausted(|| {
+            fs::OpenOptions::new().read(true).write(true).open(path)
+        })?))
     }
 
     fn create(&self, path: &Path) -> io::Result<Arc<dyn DataFile>> {
         let mut options = fs::OpenOptions::new();
         options.read(true).write(true).create(true).truncate(true);
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        Ok(Arc::new(outlast(|| options.open(path))?))
+        Ok(Arc::new(retry_while_exhausted(|| options.open(path))?))
     }
 
     fn rename(&self, source: &Path, target: &Path) -> io::Result<()> {
@@ -79,13 +81,13 @@ impl Files for RealFiles {
     }
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
-        outlast(|| fs::remove_dir_all(dir))
+        retry_while_exhausted(|| fs::remove_dir_all(dir))
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         // The parent of a relative path of one component is "", which cannot be opened.
         let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-        outlast(|| fs::File::open(dir))?.sync_all()
+        retry_while_exhausted(|| fs::File::open(dir))?.sync_all()
     }
 }
 
@@ -106,7 +108,7 @@ impl DataFile for fs::File {
         fs::File::sync_data(self)
     }
 
-    fn give_back(&self, length: u64) -> io::Result<()> {
+    fn shrink_to(&self, length: u64) -> io::Result<()> {
         self.set_len(length)
     }
 }

@@ -5,7 +5,7 @@
 //! salt and the record's offset, so that stale data in a recycled segment and misdirected writes
 //! are rejected.
 
-use crate::entry::Identity;
+use crate::entry::LogOwner;
 
 pub(crate) const VERSION: u32 = 1;
 pub(crate) const HEADER_BYTES: usize = 128;
@@ -15,8 +15,8 @@ pub(crate) const END_BYTES: u64 = RECORD_HEAD_BYTES as u64;
 const MAGIC: [u8; 8] = *b"STRMWAL\n";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Header {
-    pub(crate) identity: Identity,
+pub(crate) struct SegmentHeader {
+    pub(crate) identity: LogOwner,
     pub(crate) sequence: u64,
     pub(crate) salt: u64,
     /// Size of the whole file. A shorter file has lost data.
@@ -27,12 +27,12 @@ pub(crate) struct Header {
 
 /// An error from decoding a segment header or the tail marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unreadable {
+pub(crate) enum HeaderError {
     Damaged(&'static str),
     Newer(u32),
 }
 
-impl Header {
+impl SegmentHeader {
     pub(crate) fn encode(&self) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         bytes[..8].copy_from_slice(&MAGIC);
@@ -47,9 +47,9 @@ impl Header {
         bytes
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Unreadable> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, HeaderError> {
         let bytes =
-            bytes.get(..HEADER_BYTES).ok_or(Unreadable::Damaged("the header is cut off"))?;
+            bytes.get(..HEADER_BYTES).ok_or(HeaderError::Damaged("the header is cut off"))?;
         unseal(bytes, MAGIC)?;
         Ok(Self {
             identity: identity_at(bytes, 16),
@@ -69,22 +69,22 @@ pub(crate) fn seal(bytes: &mut [u8]) {
     bytes[12..16].copy_from_slice(&crc.to_le_bytes());
 }
 
-pub(crate) fn unseal(bytes: &[u8], magic: [u8; 8]) -> Result<(), Unreadable> {
+pub(crate) fn unseal(bytes: &[u8], magic: [u8; 8]) -> Result<(), HeaderError> {
     if bytes[..8] != magic {
-        return Err(Unreadable::Damaged("the magic number is wrong"));
+        return Err(HeaderError::Damaged("the magic number is wrong"));
     }
     let crc = crc32c::crc32c_append(crc32c::crc32c(&bytes[..12]), &[0; 4]);
     if crc32c::crc32c_append(crc, &bytes[16..]) != u32_at(bytes, 12) {
-        return Err(Unreadable::Damaged("the checksum of the header is wrong"));
+        return Err(HeaderError::Damaged("the checksum of the header is wrong"));
     }
     match u32_at(bytes, 8) {
         VERSION => Ok(()),
-        newer => Err(Unreadable::Newer(newer)),
+        newer => Err(HeaderError::Newer(newer)),
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum RecordKind {
     /// The first record of every segment. It repeats the log's metadata, so that older segments can
     /// be deleted.
     State = 1,
@@ -100,8 +100,8 @@ pub(crate) enum Kind {
     End = 7,
 }
 
-impl Kind {
-    fn of(byte: u8) -> Option<Self> {
+impl RecordKind {
+    fn from_byte(byte: u8) -> Option<Self> {
         [
             Self::State,
             Self::Entry,
@@ -118,7 +118,7 @@ impl Kind {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Record<'a> {
-    pub(crate) kind: Kind,
+    pub(crate) kind: RecordKind,
     pub(crate) flag: bool,
     pub(crate) index: u64,
     pub(crate) term: u64,
@@ -155,7 +155,7 @@ impl<'a> Record<'a> {
     /// there is no valid record.
     pub(crate) fn decode(salt: u64, offset: u64, bytes: &'a [u8]) -> Option<Self> {
         let head = bytes.get(..RECORD_HEAD_BYTES)?;
-        let kind = Kind::of(head[8])?;
+        let kind = RecordKind::from_byte(head[8])?;
         // Reject index `u64::MAX` too: no real log reaches it, and the next index would overflow.
         if head[9] > 1 || head[10..16] != [0; 6] || u64_at(head, 16) == u64::MAX {
             return None;
@@ -177,16 +177,16 @@ impl<'a> Record<'a> {
 }
 
 fn checksum(salt: u64, offset: u64, record: &[u8]) -> u32 {
-    let mut place = [0; 20];
-    place[..8].copy_from_slice(&salt.to_le_bytes());
-    place[8..16].copy_from_slice(&offset.to_le_bytes());
-    place[16..].copy_from_slice(&record[..4]);
-    crc32c::crc32c_append(crc32c::crc32c(&place), &record[8..])
+    let mut location = [0; 20];
+    location[..8].copy_from_slice(&salt.to_le_bytes());
+    location[8..16].copy_from_slice(&offset.to_le_bytes());
+    location[16..].copy_from_slice(&record[..4]);
+    crc32c::crc32c_append(crc32c::crc32c(&location), &record[8..])
 }
 
-pub(crate) fn identity_at(bytes: &[u8], at: usize) -> Identity {
+pub(crate) fn identity_at(bytes: &[u8], at: usize) -> LogOwner {
     let cluster = bytes[at..at + 16].try_into().expect("sixteen bytes");
-    Identity { cluster, node: u64_at(bytes, at + 16) }
+    LogOwner { cluster, node: u64_at(bytes, at + 16) }
 }
 
 pub(crate) fn u32_at(bytes: &[u8], at: usize) -> u32 {
@@ -194,7 +194,7 @@ pub(crate) fn u32_at(bytes: &[u8], at: usize) -> u32 {
 }
 
 /// Reads a counter, rejecting implausibly large values that could overflow when incremented.
-pub(crate) fn count_at(bytes: &[u8], at: usize) -> Option<u64> {
+pub(crate) fn counter_at(bytes: &[u8], at: usize) -> Option<u64> {
     Some(u64_at(bytes, at)).filter(|count| *count < 1 << 63)
 }
 
@@ -207,9 +207,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_record_is_itself_only_in_its_place_and_under_its_salt() {
+    fn record_is_valid_only_at_its_offset_and_with_its_salt() {
         let record = Record {
-            kind: Kind::Entry,
+            kind: RecordKind::Entry,
             flag: false,
             index: 7,
             term: 3,
@@ -232,18 +232,18 @@ mod tests {
     /// Every later version must read what version 1 wrote.
     #[test]
     fn the_bytes_of_version_1_stay_as_they_are() {
-        let identity = Identity { cluster: *b"0123456789abcdef", node: 5 };
-        let header = Header { identity, sequence: 2, salt: 3, bytes: 4096, fresh: true };
+        let identity = LogOwner { cluster: *b"0123456789abcdef", node: 5 };
+        let header = SegmentHeader { identity, sequence: 2, salt: 3, bytes: 4096, fresh: true };
         let bytes = header.encode();
-        assert_eq!(Header::decode(&bytes), Ok(header));
+        assert_eq!(SegmentHeader::decode(&bytes), Ok(header));
         assert_eq!(crc32c::crc32c(&bytes), GOLDEN_HEADER, "{:#x}", crc32c::crc32c(&bytes));
         let mut newer = bytes;
         newer[8] = 2;
         seal(&mut newer);
-        assert_eq!(Header::decode(&newer), Err(Unreadable::Newer(2)));
+        assert_eq!(SegmentHeader::decode(&newer), Err(HeaderError::Newer(2)));
 
         let record = Record {
-            kind: Kind::Truncate,
+            kind: RecordKind::Truncate,
             flag: true,
             index: 1,
             term: 2,

@@ -7,33 +7,33 @@ use crate::entry::Entry;
 use crate::segment::Segment;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Place {
+pub(crate) struct EntryLocation {
     pub(crate) segment: Arc<Segment>,
     pub(crate) offset: u64,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Slot {
+pub(crate) struct IndexSlot {
     /// Distinguishes an entry from one that had the same index before a truncation.
     pub(crate) id: u64,
     pub(crate) term: u64,
     pub(crate) length: usize,
     /// The entry's location on disk, or `None` until it is durable.
-    pub(crate) place: Option<Place>,
+    pub(crate) location: Option<EntryLocation>,
     pub(crate) cached: Option<Arc<Entry>>,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Index {
+pub(crate) struct EntryIndex {
     first: u64,
-    slots: VecDeque<Slot>,
+    slots: VecDeque<IndexSlot>,
     ids: u64,
     /// Entries below this index have been evicted from the cache.
     cached_from: u64,
     cached_bytes: usize,
 }
 
-impl Index {
+impl EntryIndex {
     pub(crate) fn first(&self) -> Option<u64> {
         (!self.slots.is_empty()).then_some(self.first)
     }
@@ -42,7 +42,7 @@ impl Index {
         self.slots.back().map(|slot| (self.end() - 1, slot.term))
     }
 
-    pub(crate) fn get(&self, index: u64) -> Option<&Slot> {
+    pub(crate) fn get(&self, index: u64) -> Option<&IndexSlot> {
         self.slots.get(usize::try_from(index.checked_sub(self.first)?).ok()?)
     }
 
@@ -51,8 +51,14 @@ impl Index {
         self.push(entry.index, entry.term, entry.payload.len(), None, Some(entry))
     }
 
-    pub(crate) fn push_placed(&mut self, index: u64, term: u64, length: usize, place: Place) {
-        self.push(index, term, length, Some(place), None);
+    pub(crate) fn push_durable(
+        &mut self,
+        index: u64,
+        term: u64,
+        length: usize,
+        location: EntryLocation,
+    ) {
+        self.push(index, term, length, Some(location), None);
         self.cached_from = self.end();
     }
 
@@ -61,7 +67,7 @@ impl Index {
         index: u64,
         term: u64,
         length: usize,
-        place: Option<Place>,
+        location: Option<EntryLocation>,
         cached: Option<Arc<Entry>>,
     ) -> u64 {
         if self.slots.is_empty() {
@@ -70,16 +76,16 @@ impl Index {
         }
         debug_assert_eq!(index, self.end(), "the handle checked the order");
         self.ids += 1;
-        self.slots.push_back(Slot { id: self.ids, term, length, place, cached });
+        self.slots.push_back(IndexSlot { id: self.ids, term, length, location, cached });
         self.ids
     }
 
     /// Records where an entry was written, unless it was truncated or purged meanwhile.
-    pub(crate) fn place(&mut self, index: u64, id: u64, place: Place) -> bool {
+    pub(crate) fn set_location(&mut self, index: u64, id: u64, location: EntryLocation) -> bool {
         let at = index.checked_sub(self.first).and_then(|at| usize::try_from(at).ok());
         match at.and_then(|at| self.slots.get_mut(at)) {
             Some(slot) if slot.id == id => {
-                slot.place = Some(place);
+                slot.location = Some(location);
                 true
             }
             Some(_) | None => false,
@@ -89,7 +95,7 @@ impl Index {
     pub(crate) fn truncate(&mut self, keep: Option<u64>) {
         while !self.slots.is_empty() && keep.is_none_or(|keep| self.end() - 1 > keep) {
             let slot = self.slots.pop_back();
-            self.forget(slot.as_ref());
+            self.release_cached(slot.as_ref());
         }
         self.cached_from = self.cached_from.min(self.end());
     }
@@ -97,7 +103,7 @@ impl Index {
     pub(crate) fn purge(&mut self, upto: u64) {
         while !self.slots.is_empty() && self.first <= upto {
             let slot = self.slots.pop_front();
-            self.forget(slot.as_ref());
+            self.release_cached(slot.as_ref());
             self.first += 1;
         }
         self.cached_from = self.cached_from.max(self.first);
@@ -109,7 +115,7 @@ impl Index {
         while self.cached_bytes > limit && self.cached_from < self.end() {
             let at = usize::try_from(self.cached_from - self.first).expect("it fits in memory");
             let slot = &mut self.slots[at];
-            if slot.place.is_none() {
+            if slot.location.is_none() {
                 return;
             }
             let cached = slot.cached.take();
@@ -118,7 +124,7 @@ impl Index {
         }
     }
 
-    fn forget(&mut self, slot: Option<&Slot>) {
+    fn release_cached(&mut self, slot: Option<&IndexSlot>) {
         let cached = slot.and_then(|slot| slot.cached.as_ref());
         self.cached_bytes -= cached.map_or(0, |entry| entry.payload.len());
     }

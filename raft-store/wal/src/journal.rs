@@ -9,19 +9,19 @@ use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::entry::{Entry, Purged, Stats};
-use crate::format::{END_BYTES, Kind, Record, record_bytes};
-use crate::index::Place;
-use crate::metadata::Metadata;
+use crate::entry::{Entry, PurgePoint, Stats};
+use crate::format::{END_BYTES, Record, RecordKind, record_bytes};
+use crate::index::EntryLocation;
+use crate::metadata::LogMetadata;
 use crate::segment::{Segment, SegmentPool};
-use crate::tail::{Mark, Tail};
+use crate::tail::{TailFile, TailMarker};
 
 /// A batch of at least this size indicates heavy load, under which the next batch may take a while
 /// to fill.
 const BUSY_BYTES: usize = 4 << 10;
 /// After a large batch, the idle delay before syncing the tail marker is multiplied by this factor.
 /// Otherwise every batch would cost two fsyncs.
-const BUSY_PATIENCE: u32 = 5;
+const BUSY_IDLE_FACTOR: u32 = 5;
 
 /// A segment in use, and the highest entry index ever written to it. The segment is kept until the
 /// log is purged up to that index, even if the entry was truncated.
@@ -33,19 +33,19 @@ pub(crate) struct LiveSegment {
 
 /// The location on disk of a newly written entry.
 #[derive(Debug)]
-pub(crate) struct Placed {
+pub(crate) struct WrittenEntry {
     pub(crate) index: u64,
     pub(crate) id: u64,
-    pub(crate) place: Place,
+    pub(crate) location: EntryLocation,
 }
 
 #[derive(Debug)]
 pub(crate) struct Journal {
     pool: SegmentPool,
-    tail: Tail,
+    tail: TailFile,
     /// The segments in use, oldest first. There is always at least one, and writes go to the last.
     live: VecDeque<LiveSegment>,
-    metadata: Metadata,
+    metadata: LogMetadata,
     /// A new commit position, to be written with the next batch.
     committed: Option<Vec<u8>>,
     buffer: Vec<u8>,
@@ -59,7 +59,7 @@ pub(crate) struct Journal {
     was_busy: bool,
     must_mark: bool,
     must_recycle: bool,
-    placed: Vec<Placed>,
+    written: Vec<WrittenEntry>,
     stats: Stats,
     on_sync: fn(Duration),
 }
@@ -69,9 +69,9 @@ impl Journal {
     /// `settle` next to update the tail marker.
     pub(crate) fn new(
         pool: SegmentPool,
-        tail: Tail,
+        tail: TailFile,
         live: VecDeque<LiveSegment>,
-        metadata: Metadata,
+        metadata: LogMetadata,
         end: u64,
         on_sync: fn(Duration),
     ) -> Self {
@@ -90,7 +90,7 @@ impl Journal {
             was_busy: false,
             must_mark: false,
             must_recycle: false,
-            placed: Vec::new(),
+            written: Vec::new(),
             stats: Stats::default(),
             on_sync,
         }
@@ -98,7 +98,7 @@ impl Journal {
 
     /// Completes recovery by writing the log's end to both copies of the tail marker. If `ended`,
     /// the last segment is full, so a new one is started first.
-    pub(crate) fn settle(&mut self, ended: bool) -> io::Result<()> {
+    pub(crate) fn finish_recovery(&mut self, ended: bool) -> io::Result<()> {
         if ended {
             self.make_segment(0)?;
         }
@@ -107,18 +107,18 @@ impl Journal {
     }
 
     pub(crate) fn put_entry(&mut self, entry: &Entry, id: u64) -> io::Result<()> {
-        let offset = self.put(Kind::Entry, false, entry.index, entry.term, &entry.payload)?;
+        let offset = self.put(RecordKind::Entry, false, entry.index, entry.term, &entry.payload)?;
         self.metadata.last = Some((entry.index, entry.term));
         let live = self.last_mut();
         live.highest = live.highest.max(Some(entry.index));
-        let place = Place { segment: Arc::clone(&live.segment), offset };
-        self.placed.push(Placed { index: entry.index, id, place });
+        let location = EntryLocation { segment: Arc::clone(&live.segment), offset };
+        self.written.push(WrittenEntry { index: entry.index, id, location });
         self.stats.appended += 1;
         Ok(())
     }
 
     pub(crate) fn put_vote(&mut self, vote: Vec<u8>) -> io::Result<()> {
-        self.put(Kind::Vote, false, self.metadata.vote_number + 1, 0, &vote)?;
+        self.put(RecordKind::Vote, false, self.metadata.vote_number + 1, 0, &vote)?;
         self.metadata.set_vote(vote);
         self.must_mark = true;
         Ok(())
@@ -126,13 +126,13 @@ impl Journal {
 
     pub(crate) fn put_truncate(&mut self, keep: Option<(u64, u64)>) -> io::Result<()> {
         let (index, term) = keep.unwrap_or_default();
-        self.put(Kind::Truncate, keep.is_none(), index, term, &[])?;
+        self.put(RecordKind::Truncate, keep.is_none(), index, term, &[])?;
         self.metadata.last = keep;
         Ok(())
     }
 
-    pub(crate) fn put_purged(&mut self, purged: Purged) -> io::Result<()> {
-        self.put(Kind::Purged, false, purged.index, purged.term, &purged.note)?;
+    pub(crate) fn put_purged(&mut self, purged: PurgePoint) -> io::Result<()> {
+        self.put(RecordKind::Purged, false, purged.index, purged.term, &purged.note)?;
         self.metadata.purge(purged);
         self.must_recycle = true;
         Ok(())
@@ -143,7 +143,7 @@ impl Journal {
     }
 
     /// Writes and syncs all buffered records, and returns the locations of the new entries.
-    pub(crate) fn commit(&mut self) -> io::Result<Vec<Placed>> {
+    pub(crate) fn commit(&mut self) -> io::Result<Vec<WrittenEntry>> {
         if !self.buffer.is_empty() {
             self.put_committed()?;
             self.write_and_sync()?;
@@ -154,7 +154,7 @@ impl Journal {
         if mem::take(&mut self.must_recycle) {
             self.recycle()?;
         }
-        Ok(mem::take(&mut self.placed))
+        Ok(mem::take(&mut self.written))
     }
 
     /// Syncs pending records, and records the log's end in both copies of the tail marker.
@@ -169,12 +169,12 @@ impl Journal {
     /// Returns when an idle log should record its end in the tail marker file, or `None` if that
     /// file is up to date.
     pub(crate) fn mark_due(&self, idle: Duration) -> Option<Instant> {
-        let idle = if self.was_busy { idle.saturating_mul(BUSY_PATIENCE) } else { idle };
+        let idle = if self.was_busy { idle.saturating_mul(BUSY_IDLE_FACTOR) } else { idle };
         (self.marked != self.position()).then(|| self.synced_at + idle)
     }
 
     pub(crate) fn mark(&mut self) -> io::Result<()> {
-        self.tail.write(&self.marking())?;
+        self.tail.write(&self.current_marker())?;
         self.marked = self.position();
         self.stats.marks += 1;
         Ok(())
@@ -182,13 +182,13 @@ impl Journal {
 
     /// Preallocates part of the next segment file. Called between batches, after callers have been
     /// notified.
-    pub(crate) fn prepare(&mut self) {
+    pub(crate) fn preallocate(&mut self) {
         if self.end > self.last().segment.bytes / 4 {
-            self.pool.prepare();
+            self.pool.preallocate();
         }
     }
 
-    pub(crate) fn metadata(&self) -> &Metadata {
+    pub(crate) fn metadata(&self) -> &LogMetadata {
         &self.metadata
     }
 
@@ -198,20 +198,27 @@ impl Journal {
 
     fn put(
         &mut self,
-        kind: Kind,
+        kind: RecordKind,
         flag: bool,
         index: u64,
         term: u64,
         payload: &[u8],
     ) -> io::Result<u64> {
-        let room = record_bytes(payload.len()) as u64;
-        if self.next_offset() + room + END_BYTES > self.last().segment.bytes {
-            self.roll(room)?;
+        let record_size = record_bytes(payload.len()) as u64;
+        if self.next_offset() + record_size + END_BYTES > self.last().segment.bytes {
+            self.roll(record_size)?;
         }
         Ok(self.encode(kind, flag, index, term, payload))
     }
 
-    fn encode(&mut self, kind: Kind, flag: bool, index: u64, term: u64, payload: &[u8]) -> u64 {
+    fn encode(
+        &mut self,
+        kind: RecordKind,
+        flag: bool,
+        index: u64,
+        term: u64,
+        payload: &[u8],
+    ) -> u64 {
         let offset = self.next_offset();
         let record = Record { kind, flag, index, term, synced_upto: self.synced, payload };
         record.encode(self.last().segment.salt, offset, &mut self.buffer);
@@ -220,7 +227,7 @@ impl Journal {
 
     fn put_committed(&mut self) -> io::Result<()> {
         if let Some(committed) = self.committed.take() {
-            self.put(Kind::Committed, false, 0, 0, &committed)?;
+            self.put(RecordKind::Committed, false, 0, 0, &committed)?;
             self.metadata.committed = Some(committed);
         }
         Ok(())
@@ -228,16 +235,16 @@ impl Journal {
 
     /// Starts a new segment. The current segment's end record is synced before the new file is
     /// created.
-    fn roll(&mut self, room: u64) -> io::Result<()> {
-        self.encode(Kind::End, false, 0, 0, &[]);
+    fn roll(&mut self, record_size: u64) -> io::Result<()> {
+        self.encode(RecordKind::End, false, 0, 0, &[]);
         self.write_and_sync()?;
-        self.make_segment(room)?;
+        self.make_segment(record_size)?;
         self.mark()
     }
 
-    fn make_segment(&mut self, room: u64) -> io::Result<()> {
+    fn make_segment(&mut self, record_size: u64) -> io::Result<()> {
         let sequence = self.last().segment.sequence + 1;
-        let (segment, end) = self.pool.make(sequence, &self.metadata, room)?;
+        let (segment, end) = self.pool.create_segment(sequence, &self.metadata, record_size)?;
         self.live.push_back(LiveSegment { segment: Arc::new(segment), highest: None });
         self.end = end;
         self.synced = end;
@@ -277,15 +284,15 @@ impl Journal {
     }
 
     fn mark_twice(&mut self) -> io::Result<()> {
-        self.tail.write_twice(&self.marking())?;
+        self.tail.write_twice(&self.current_marker())?;
         self.marked = self.position();
         self.stats.marks += 2;
         Ok(())
     }
 
-    fn marking(&self) -> Mark {
+    fn current_marker(&self) -> TailMarker {
         let segment = &self.last().segment;
-        Mark {
+        TailMarker {
             oldest: self.live[0].segment.sequence,
             sequence: segment.sequence,
             salt: segment.salt,

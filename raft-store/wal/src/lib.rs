@@ -39,9 +39,9 @@ mod segment;
 mod tail;
 mod writer;
 
-pub use entry::{Entry, Identity, LogState, Options, Purged, Recovered, Stats};
+pub use entry::{Entry, LogOwner, LogState, Options, PurgePoint, RecoveredLog, Stats};
 pub use error::{OpenError, ReadError, WriteError};
-pub use exhaustion::is_shortage;
+pub use exhaustion::is_resource_exhausted;
 pub use files::{DataFile, Files, RealFiles};
 pub use log::Log;
-pub use writer::Done;
+pub use writer::WriteCallback;

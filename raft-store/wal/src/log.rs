@@ -8,24 +8,24 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 
-use crate::entry::{Entry, LogState, Options, Purged, Recovered, Stats};
+use crate::entry::{Entry, LogState, Options, PurgePoint, RecoveredLog, Stats};
 use crate::error::{OpenError, ReadError, WriteError};
-use crate::format::{Kind, Record, record_bytes};
-use crate::index::{Index, Place};
+use crate::format::{Record, RecordKind, record_bytes};
+use crate::index::{EntryIndex, EntryLocation};
 use crate::journal::Journal;
 use crate::recover;
 use crate::tail::VOTE_BYTES_MAX;
-use crate::writer::{Done, Operation, Shared, State};
+use crate::writer::{WriteCallback, WriteRequest, WriterShared, WriterState};
 
 const PAYLOAD_BYTES_MAX: usize = 256 << 20;
 const NOTE_BYTES_MAX: usize = 64 << 10;
 
 /// An open log. Clones share it; the writer thread ends when the last one is dropped.
 #[derive(Clone)]
-pub struct Log(Arc<Inner>);
+pub struct Log(Arc<LogInner>);
 
-struct Inner {
-    shared: Arc<Shared>,
+struct LogInner {
+    shared: Arc<WriterShared>,
     writer: Mutex<Option<JoinHandle<Result<(), WriteError>>>>,
 }
 
@@ -35,28 +35,31 @@ impl Log {
     /// partial log.
     pub fn create(dir: &Path, options: Options) -> Result<Self, OpenError> {
         let journal = recover::create(dir, &options)?;
-        Self::start(dir, &options, journal, Index::default())
+        Self::start(dir, &options, journal, EntryIndex::default())
     }
 
     /// Opens and recovers an existing log. Fails if data that was reported durable is corrupt or
     /// missing.
-    pub fn open(dir: &Path, options: Options) -> Result<(Self, Recovered), OpenError> {
+    pub fn open(dir: &Path, options: Options) -> Result<(Self, RecoveredLog), OpenError> {
         let (journal, index, recovered) = recover::open(dir, &options)?;
         Ok((Self::start(dir, &options, journal, index)?, recovered))
     }
 
     /// Appends entries. They are readable immediately, and durable when `done` is called. The queue
     /// is unbounded, so the caller must limit the writes in flight.
-    pub fn append(&self, entries: Vec<Entry>, done: Done) {
+    pub fn append(&self, entries: Vec<Entry>, done: WriteCallback) {
         self.submit(done, |state, done| {
-            let mut expected = state.metadata.next();
+            let mut expected = state.metadata.next_index();
             for entry in &entries {
                 if let Some(expected) = expected.filter(|expected| *expected != entry.index) {
                     let found = entry.index;
-                    return Operation::Refused(WriteError::OutOfOrder { expected, found }, done);
+                    return WriteRequest::Rejected(
+                        WriteError::OutOfOrder { expected, found },
+                        done,
+                    );
                 }
                 if let Err(error) = check_size(&entry.payload, PAYLOAD_BYTES_MAX) {
-                    return Operation::Refused(error, done);
+                    return WriteRequest::Rejected(error, done);
                 }
                 expected = Some(entry.index + 1);
             }
@@ -66,19 +69,19 @@ impl Log {
                 let entry = Arc::new(entry);
                 queued.push((state.index.push_cached(Arc::clone(&entry)), entry));
             }
-            Operation::Append(queued, done)
+            WriteRequest::Append(queued, done)
         });
     }
 
     /// Saves the vote. When `done` is called, the vote is durable in both the log and the tail
     /// marker file.
-    pub fn save_vote(&self, vote: Vec<u8>, done: Done) {
+    pub fn save_vote(&self, vote: Vec<u8>, done: WriteCallback) {
         self.submit(done, |state, done| {
             if let Err(error) = check_size(&vote, VOTE_BYTES_MAX) {
-                return Operation::Refused(error, done);
+                return WriteRequest::Rejected(error, done);
             }
             state.metadata.set_vote(vote.clone());
-            Operation::Vote(vote, done)
+            WriteRequest::Vote(vote, done)
         });
     }
 
@@ -87,21 +90,21 @@ impl Log {
     pub fn save_committed(&self, committed: Vec<u8>) {
         self.submit(Box::new(drop), |state, done| {
             if let Err(error) = check_size(&committed, NOTE_BYTES_MAX) {
-                return Operation::Refused(error, done);
+                return WriteRequest::Rejected(error, done);
             }
             state.metadata.committed = Some(committed.clone());
-            Operation::Committed(committed)
+            WriteRequest::Committed(committed)
         });
     }
 
     /// Removes the entries after `index`, or all entries for `None`. `done` is called once the
     /// truncation is durable.
-    pub fn truncate_after(&self, index: Option<u64>, done: Done) {
+    pub fn truncate_after(&self, index: Option<u64>, done: WriteCallback) {
         self.submit(done, |state, done| {
             let keep = match (index, state.metadata.last) {
-                (_, None) => return Operation::Barrier(done),
+                (_, None) => return WriteRequest::Barrier(done),
                 (Some(index), Some((last, _))) if index >= last => {
-                    return Operation::Barrier(done);
+                    return WriteRequest::Barrier(done);
                 }
                 (index, Some(_)) => {
                     index.and_then(|index| state.index.get(index).map(|slot| (index, slot.term)))
@@ -111,60 +114,60 @@ impl Log {
             state.index.truncate(keep.map(|(index, _)| index));
             let rest = state.metadata.last_or_purged().map(|(index, _)| index);
             state.durable = state.durable.min(rest);
-            Operation::Truncate(keep, done)
+            WriteRequest::Truncate(keep, done)
         });
     }
 
     /// Removes all entries up to and including `upto.index`, which may be past the end of the log.
     /// `done` is called once the purge is durable and unused segments are released.
-    pub fn purge(&self, upto: Purged, done: Done) {
+    pub fn purge(&self, upto: PurgePoint, done: WriteCallback) {
         self.submit(done, |state, done| {
             if let Err(error) = check_size(&upto.note, NOTE_BYTES_MAX) {
-                return Operation::Refused(error, done);
+                return WriteRequest::Rejected(error, done);
             }
             let purged = state.metadata.purged.as_ref();
             if purged.is_some_and(|purged| purged.index >= upto.index) {
-                return Operation::Barrier(done);
+                return WriteRequest::Barrier(done);
             }
             state.metadata.purge(upto.clone());
             state.index.purge(upto.index);
-            Operation::Purge(upto, done)
+            WriteRequest::Purge(upto, done)
         });
     }
 
     /// Returns the entries in `range` that the log still has. Recent ones come from the cache; the
     /// rest are read from disk and checksummed.
     pub fn read(&self, range: impl RangeBounds<u64>) -> Result<Vec<Entry>, ReadError> {
-        enum Pick {
+        enum EntrySource {
             Memory(Arc<Entry>),
-            Disk { index: u64, id: u64, term: u64, length: usize, place: Place },
+            Disk { index: u64, id: u64, term: u64, length: usize, place: EntryLocation },
         }
         let range = (range.start_bound().cloned(), range.end_bound().cloned());
         'again: loop {
-            let mut picks = Vec::new();
+            let mut sources = Vec::new();
             {
                 let state = self.0.shared.lock();
                 for index in clamp(range, &state.index) {
                     let slot = state.index.get(index).expect("the range was clamped");
-                    picks.push(match (&slot.cached, &slot.place) {
-                        (Some(entry), _) => Pick::Memory(Arc::clone(entry)),
-                        (None, Some(place)) => Pick::Disk {
+                    sources.push(match (&slot.cached, &slot.location) {
+                        (Some(entry), _) => EntrySource::Memory(Arc::clone(entry)),
+                        (None, Some(location)) => EntrySource::Disk {
                             index,
                             id: slot.id,
                             term: slot.term,
                             length: slot.length,
-                            place: place.clone(),
+                            place: location.clone(),
                         },
                         (None, None) => unreachable!("only what is on disk leaves memory"),
                     });
                 }
             }
-            let mut entries = Vec::with_capacity(picks.len());
-            for pick in picks {
+            let mut entries = Vec::with_capacity(sources.len());
+            for pick in sources {
                 match pick {
-                    Pick::Memory(entry) => entries.push(Entry::clone(&entry)),
-                    Pick::Disk { index, id, term, length, place } => {
-                        let loaded = load(&place, length);
+                    EntrySource::Memory(entry) => entries.push(Entry::clone(&entry)),
+                    EntrySource::Disk { index, id, term, length, place: location } => {
+                        let loaded = load(&location, length);
                         let entry = loaded.map_err(|source| ReadError::Io { index, source })?;
                         match entry {
                             Some(entry) if entry.index == index && entry.term == term => {
@@ -210,7 +213,7 @@ impl Log {
     }
 
     /// Calls `done` when the entry with this index is durable; at once if it is already.
-    pub fn on_durable(&self, index: u64, done: Done) {
+    pub fn on_durable(&self, index: u64, done: WriteCallback) {
         let outcome = {
             let mut state = self.0.shared.lock();
             if state.durable >= Some(index) {
@@ -239,10 +242,10 @@ impl Log {
         dir: &Path,
         options: &Options,
         journal: Journal,
-        index: Index,
+        index: EntryIndex,
     ) -> Result<Self, OpenError> {
         let metadata = journal.metadata().clone();
-        let state = State {
+        let state = WriterState {
             queue: std::collections::VecDeque::new(),
             index,
             durable: metadata.last_or_purged().map(|(index, _)| index),
@@ -251,18 +254,22 @@ impl Log {
             stopped: None,
             stats: journal.stats(),
         };
-        let shared = Arc::new(Shared::new(state, options.idle_mark, options.cache_bytes));
+        let shared = Arc::new(WriterShared::new(state, options.idle_mark, options.cache_bytes));
         let runner = Arc::clone(&shared);
         let writer = thread::Builder::new()
             .name("wal".to_owned())
             .spawn(move || runner.run(journal))
             .map_err(|source| OpenError::Io { path: dir.to_owned(), source })?;
-        Ok(Self(Arc::new(Inner { shared, writer: Mutex::new(Some(writer)) })))
+        Ok(Self(Arc::new(LogInner { shared, writer: Mutex::new(Some(writer)) })))
     }
 
     /// Queues the write that `decide` returns. It runs under the lock, so that writes reach the
     /// disk in the order in which readers saw them.
-    fn submit(&self, done: Done, decide: impl FnOnce(&mut State, Done) -> Operation) {
+    fn submit(
+        &self,
+        done: WriteCallback,
+        decide: impl FnOnce(&mut WriterState, WriteCallback) -> WriteRequest,
+    ) {
         let mut state = self.0.shared.lock();
         if let Some(error) = state.stopped.clone() {
             drop(state);
@@ -270,7 +277,7 @@ impl Log {
         }
         let operation = decide(&mut state, done);
         // Do not wake the writer just for a commit position, which is written with the next batch.
-        let is_work = !matches!(operation, Operation::Committed(_));
+        let is_work = !matches!(operation, WriteRequest::Committed(_));
         state.queue.push_back(operation);
         drop(state);
         if is_work {
@@ -283,7 +290,7 @@ impl Log {
     }
 }
 
-impl Inner {
+impl LogInner {
     fn stop(&self) -> Result<(), WriteError> {
         self.shared.lock().stopped.get_or_insert(WriteError::Closed);
         self.shared.wake();
@@ -297,7 +304,7 @@ impl Inner {
     }
 }
 
-impl Drop for Inner {
+impl Drop for LogInner {
     fn drop(&mut self) {
         // Ignore the error: the writer thread has already logged it and passed it to all waiting
         // callers.
@@ -311,18 +318,18 @@ impl fmt::Debug for Log {
     }
 }
 
-fn load(place: &Place, length: usize) -> io::Result<Option<Entry>> {
+fn load(location: &EntryLocation, length: usize) -> io::Result<Option<Entry>> {
     let mut bytes = vec![0; record_bytes(length)];
-    place.segment.file.read_exact_at(&mut bytes, place.offset)?;
-    let record = Record::decode(place.segment.salt, place.offset, &bytes);
-    Ok(record.filter(|record| record.kind == Kind::Entry).map(|record| Entry {
+    location.segment.file.read_exact_at(&mut bytes, location.offset)?;
+    let record = Record::decode(location.segment.salt, location.offset, &bytes);
+    Ok(record.filter(|record| record.kind == RecordKind::Entry).map(|record| Entry {
         index: record.index,
         term: record.term,
         payload: record.payload.to_vec(),
     }))
 }
 
-fn clamp(range: (Bound<u64>, Bound<u64>), index: &Index) -> RangeInclusive<u64> {
+fn clamp(range: (Bound<u64>, Bound<u64>), index: &EntryIndex) -> RangeInclusive<u64> {
     // An empty range; `RangeInclusive` has no other way to express it.
     #[expect(clippy::reversed_empty_ranges, reason = "it is meant to be empty")]
     let nothing = 1..=0;

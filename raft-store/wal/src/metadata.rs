@@ -3,25 +3,25 @@
 //! The writer, the public handle and recovery each keep a copy and update it the same way. Recovery
 //! can therefore check its copy against the one stored at the start of each segment.
 
-use crate::entry::Purged;
-use crate::format::{count_at, u32_at, u64_at};
+use crate::entry::PurgePoint;
+use crate::format::{counter_at, u32_at, u64_at};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Metadata {
+pub(crate) struct LogMetadata {
     /// Incremented for each saved vote. Votes are opaque bytes, so this number identifies the
     /// latest one.
     pub(crate) vote_number: u64,
     pub(crate) vote: Option<Vec<u8>>,
     pub(crate) committed: Option<Vec<u8>>,
-    pub(crate) purged: Option<Purged>,
+    pub(crate) purged: Option<PurgePoint>,
     /// Index and term of the last entry that is not purged.
     pub(crate) last: Option<(u64, u64)>,
 }
 
-impl Metadata {
+impl LogMetadata {
     /// Returns the index that the next entry must have, or `None` if the log is empty and unpurged,
     /// so that any index is allowed.
-    pub(crate) fn next(&self) -> Option<u64> {
+    pub(crate) fn next_index(&self) -> Option<u64> {
         self.last_or_purged().map(|(index, _)| index + 1)
     }
 
@@ -34,7 +34,7 @@ impl Metadata {
         self.vote = Some(vote);
     }
 
-    pub(crate) fn purge(&mut self, purged: Purged) {
+    pub(crate) fn purge(&mut self, purged: PurgePoint) {
         if self.last.is_some_and(|(index, _)| index <= purged.index) {
             self.last = None;
         }
@@ -53,14 +53,14 @@ impl Metadata {
     }
 
     pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let vote_number = count_at(take(&mut bytes, 8)?, 0)?;
+        let vote_number = counter_at(take(&mut bytes, 8)?, 0)?;
         let last = take_id(&mut bytes)?;
         let purged = take_id(&mut bytes)?;
         let vote = take_bytes(&mut bytes)?;
         let committed = take_bytes(&mut bytes)?;
         let note = take_bytes(&mut bytes)?;
         let purged = match (purged, note) {
-            (Some((index, term)), Some(note)) => Some(Purged { index, term, note }),
+            (Some((index, term)), Some(note)) => Some(PurgePoint { index, term, note }),
             (None, None) => None,
             (Some(_), None) | (None, Some(_)) => return None,
         };
@@ -111,27 +111,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_that_nothing_could_follow_is_unreadable() {
-        let voted = Metadata { vote_number: u64::MAX, ..Metadata::default() };
-        for metadata in [voted, Metadata { last: Some((u64::MAX, 1)), ..Metadata::default() }] {
-            assert_eq!(Metadata::decode(&metadata.encode()), None, "{metadata:?}");
+    fn counters_that_would_overflow_are_rejected() {
+        let voted = LogMetadata { vote_number: u64::MAX, ..LogMetadata::default() };
+        for metadata in [voted, LogMetadata { last: Some((u64::MAX, 1)), ..LogMetadata::default() }]
+        {
+            assert_eq!(LogMetadata::decode(&metadata.encode()), None, "{metadata:?}");
         }
     }
 
     #[test]
     fn metadata_survives_its_encoding() {
-        let full = Metadata {
+        let full = LogMetadata {
             vote_number: 3,
             vote: Some(b"vote".to_vec()),
             committed: Some(vec![]),
-            purged: Some(Purged { index: 5, term: 2, note: b"note".to_vec() }),
+            purged: Some(PurgePoint { index: 5, term: 2, note: b"note".to_vec() }),
             last: Some((9, 2)),
         };
-        for metadata in [full, Metadata::default()] {
+        for metadata in [full, LogMetadata::default()] {
             let bytes = metadata.encode();
-            assert_eq!(Metadata::decode(&bytes), Some(metadata));
+            assert_eq!(LogMetadata::decode(&bytes), Some(metadata));
             for cut in 0..bytes.len() {
-                assert_eq!(Metadata::decode(&bytes[..cut]), None, "{cut}");
+                assert_eq!(LogMetadata::decode(&bytes[..cut]), None, "{cut}");
             }
         }
     }

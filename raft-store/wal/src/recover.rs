@@ -7,15 +7,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::entry::{Identity, Options, Purged, Recovered};
+use crate::entry::{LogOwner, Options, PurgePoint, RecoveredLog};
 use crate::error::OpenError;
 use crate::files::{DataFile, Files};
-use crate::format::{self, HEADER_BYTES, Header, Kind, Record, Unreadable};
-use crate::index::{Index, Place};
+use crate::format::{self, HEADER_BYTES, HeaderError, Record, RecordKind, SegmentHeader};
+use crate::index::{EntryIndex, EntryLocation};
 use crate::journal::{Journal, LiveSegment};
-use crate::metadata::Metadata;
+use crate::metadata::LogMetadata;
 use crate::segment::{Segment, SegmentPool, is_spare, segment_path, segment_sequence};
-use crate::tail::{Mark, Tail};
+use crate::tail::{TailFile, TailMarker};
 
 /// Creates an empty log. The tail marker file is written last, so a partly created log cannot be
 /// opened.
@@ -30,11 +30,11 @@ pub(crate) fn create(dir: &Path, options: &Options) -> Result<Journal, OpenError
         if let Some(parent) = dir.parent() {
             files.sync_dir(parent)?;
         }
-        let metadata = Metadata::default();
+        let metadata = LogMetadata::default();
         let mut pool =
             SegmentPool::new(dir, Arc::clone(files), options.identity, options.segment_bytes);
-        let (segment, end) = pool.make(1, &metadata, 0)?;
-        let mark = Mark {
+        let (segment, end) = pool.create_segment(1, &metadata, 0)?;
+        let mark = TailMarker {
             oldest: 1,
             sequence: 1,
             salt: segment.salt,
@@ -43,7 +43,7 @@ pub(crate) fn create(dir: &Path, options: &Options) -> Result<Journal, OpenError
             vote_number: 0,
             vote: None,
         };
-        let tail = Tail::create(files.as_ref(), dir, options.identity, &mark)?;
+        let tail = TailFile::create(files.as_ref(), dir, options.identity, &mark)?;
         let live = VecDeque::from([LiveSegment { segment: Arc::new(segment), highest: None }]);
         Ok(Journal::new(pool, tail, live, metadata, end, options.on_sync))
     };
@@ -53,23 +53,23 @@ pub(crate) fn create(dir: &Path, options: &Options) -> Result<Journal, OpenError
 pub(crate) fn open(
     dir: &Path,
     options: &Options,
-) -> Result<(Journal, Index, Recovered), OpenError> {
+) -> Result<(Journal, EntryIndex, RecoveredLog), OpenError> {
     let files = &options.files;
     let io = |source| OpenError::Io { path: dir.to_owned(), source };
     let names = files.list(dir).map_err(io)?;
-    let (tail, mark) = Tail::open(files.as_ref(), dir, options.identity)?;
+    let (tail, mark) = TailFile::open(files.as_ref(), dir, options.identity)?;
 
-    let mut replay = Replay::new(dir, files.as_ref(), options.identity, mark);
+    let mut replay = LogReplay::new(dir, files.as_ref(), options.identity, mark);
     let newest = names.iter().filter_map(|name| segment_sequence(name)).max().unwrap_or(0);
     let newest = newest.max(replay.mark.sequence);
     for sequence in replay.mark.oldest..newest {
-        replay.whole(sequence)?;
+        replay.replay_sealed(sequence)?;
     }
-    let rest = replay.last(newest)?;
+    let rest = replay.replay_last(newest)?;
     replay.check_ends_agree()?;
 
     // All files have been verified, so it is now safe to modify them.
-    let Replay { mark, metadata, index, live, .. } = replay;
+    let LogReplay { mark, metadata, index, live, .. } = replay;
     let pool = SegmentPool::new(dir, Arc::clone(files), options.identity, options.segment_bytes);
     let settled = || {
         let file = &live.back().expect("at least one segment was read").segment.file;
@@ -84,12 +84,12 @@ pub(crate) fn open(
         }
         files.sync_dir(dir)?;
         let mut journal = Journal::new(pool, tail, live, metadata, rest.end, options.on_sync);
-        journal.settle(rest.ended)?;
+        journal.finish_recovery(rest.ended)?;
         Ok(journal)
     };
     let journal = settled().map_err(io)?;
     let metadata = journal.metadata();
-    let recovered = Recovered {
+    let recovered = RecoveredLog {
         vote: metadata.vote.clone(),
         committed: metadata.committed.clone(),
         purged: metadata.purged.clone(),
@@ -104,7 +104,7 @@ pub(crate) fn open(
 }
 
 /// Where the last segment's valid records end, and what recovery must rewrite in it.
-struct Rest {
+struct TailRepair {
     end: u64,
     ended: bool,
     /// The offset from which the segment is rewritten. After an earlier failed fsync, pages past
@@ -115,20 +115,20 @@ struct Rest {
     trimmed_bytes: u64,
 }
 
-type Loaded = (Header, Arc<dyn DataFile>, Vec<u8>);
+type LoadedSegment = (SegmentHeader, Arc<dyn DataFile>, Vec<u8>);
 
-struct Replay<'a> {
+struct LogReplay<'a> {
     dir: &'a Path,
     files: &'a dyn Files,
-    identity: Identity,
-    mark: Mark,
-    metadata: Metadata,
-    index: Index,
+    identity: LogOwner,
+    mark: TailMarker,
+    metadata: LogMetadata,
+    index: EntryIndex,
     live: VecDeque<LiveSegment>,
 }
 
 /// A segment's contents and the extent of its valid records.
-struct Found {
+struct ScannedSegment {
     path: PathBuf,
     segment: Arc<Segment>,
     fresh: bool,
@@ -141,14 +141,15 @@ struct Found {
     ended: bool,
 }
 
-impl<'a> Replay<'a> {
-    fn new(dir: &'a Path, files: &'a dyn Files, identity: Identity, mark: Mark) -> Self {
-        let (metadata, index, live) = (Metadata::default(), Index::default(), VecDeque::new());
+impl<'a> LogReplay<'a> {
+    fn new(dir: &'a Path, files: &'a dyn Files, identity: LogOwner, mark: TailMarker) -> Self {
+        let (metadata, index, live) =
+            (LogMetadata::default(), EntryIndex::default(), VecDeque::new());
         Self { dir, files, identity, mark, metadata, index, live }
     }
 
     /// Reads a segment that has a successor, and so must have an end record.
-    fn whole(&mut self, sequence: u64) -> Result<(), OpenError> {
+    fn replay_sealed(&mut self, sequence: u64) -> Result<(), OpenError> {
         let found = self.read(sequence)?;
         if !found.ended {
             return Err(OpenError::damaged(found.path, found.end, "a record is damaged"));
@@ -156,10 +157,10 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    fn last(&mut self, sequence: u64) -> Result<Rest, OpenError> {
+    fn replay_last(&mut self, sequence: u64) -> Result<TailRepair, OpenError> {
         let mut found = self.read(sequence)?;
         let durable = if sequence == self.mark.sequence { self.mark.offset } else { found.start };
-        let end = at(found.end);
+        let end = to_usize(found.end);
         let mut trimmed_upto = end;
         if !found.ended {
             // Scan past the first bad record. If a later valid record shows that the bad one had
@@ -185,16 +186,16 @@ impl<'a> Replay<'a> {
             trimmed_upto = used;
         }
         found.bytes[end..used].fill(0);
-        Ok(Rest {
+        Ok(TailRepair {
             end: found.end,
             ended: found.ended,
             rewrite_at: durable,
-            rewrite: found.bytes[at(durable)..used].to_vec(),
+            rewrite: found.bytes[to_usize(durable)..used].to_vec(),
             trimmed_bytes: (trimmed_upto - end) as u64,
         })
     }
 
-    fn read(&mut self, sequence: u64) -> Result<Found, OpenError> {
+    fn read(&mut self, sequence: u64) -> Result<ScannedSegment, OpenError> {
         let path = segment_path(self.dir, sequence);
         let (header, file, bytes) = self.load(&path)?;
         let damaged = |offset, what| OpenError::damaged(path.clone(), offset, what);
@@ -205,7 +206,7 @@ impl<'a> Replay<'a> {
         if marked && header.salt != self.mark.salt {
             return Err(damaged(0, "the segment does not match the tail marker"));
         }
-        let Header { salt, bytes: size, fresh, .. } = header;
+        let SegmentHeader { salt, bytes: size, fresh, .. } = header;
         let segment = Arc::new(Segment { sequence, salt, bytes: size, file });
         self.live.push_back(LiveSegment { segment: Arc::clone(&segment), highest: None });
 
@@ -215,7 +216,7 @@ impl<'a> Replay<'a> {
         let mut mark_found = false;
         while !ended {
             let Some(record) = Record::decode(salt, offset as u64, &bytes[offset..]) else { break };
-            if (record.kind == Kind::State) != (start == 0) {
+            if (record.kind == RecordKind::State) != (start == 0) {
                 return Err(damaged(offset as u64, "a record is out of place"));
             }
             self.apply(&record, &segment, offset as u64)
@@ -224,7 +225,7 @@ impl<'a> Replay<'a> {
             if start == 0 {
                 start = offset as u64;
             }
-            ended = record.kind == Kind::End;
+            ended = record.kind == RecordKind::End;
             if marked && offset as u64 == self.mark.offset {
                 mark_found = true;
                 if self.metadata.last != self.mark.last
@@ -245,10 +246,10 @@ impl<'a> Replay<'a> {
         if marked && !mark_found {
             return Err(damaged(end, "a record that was marked as durable is damaged"));
         }
-        Ok(Found { path, segment, fresh, bytes, end, start, ended })
+        Ok(ScannedSegment { path, segment, fresh, bytes, end, start, ended })
     }
 
-    fn load(&self, path: &Path) -> Result<Loaded, OpenError> {
+    fn load(&self, path: &Path) -> Result<LoadedSegment, OpenError> {
         let io = |source| OpenError::Io { path: path.to_owned(), source };
         let file = match self.files.open(path) {
             Ok(file) => file,
@@ -258,17 +259,17 @@ impl<'a> Replay<'a> {
             Err(error) => return Err(io(error)),
         };
         let size = file.size().map_err(io)?;
-        let mut bytes = vec![0; at(size)];
+        let mut bytes = vec![0; to_usize(size)];
         file.read_exact_at(&mut bytes, 0).map_err(io)?;
-        let header = Header::decode(&bytes).map_err(|unreadable| match unreadable {
-            Unreadable::Damaged(what) => OpenError::damaged(path, 0, what),
-            Unreadable::Newer(found) => {
+        let header = SegmentHeader::decode(&bytes).map_err(|unreadable| match unreadable {
+            HeaderError::Damaged(what) => OpenError::damaged(path, 0, what),
+            HeaderError::Newer(found) => {
                 let supported = format::VERSION;
                 OpenError::NewerFormat { file: path.to_owned(), found, supported }
             }
         })?;
         if header.identity != self.identity {
-            return Err(OpenError::Foreign { found: header.identity, expected: self.identity });
+            return Err(OpenError::WrongOwner { found: header.identity, expected: self.identity });
         }
         if header.bytes != size {
             return Err(OpenError::damaged(path, size, "the segment has a wrong size"));
@@ -284,44 +285,48 @@ impl<'a> Replay<'a> {
     ) -> Result<(), &'static str> {
         let Record { kind, flag, index, term, payload, .. } = *record;
         match kind {
-            Kind::State => {
+            RecordKind::State => {
                 let metadata =
-                    Metadata::decode(payload).ok_or("the first record does not parse")?;
+                    LogMetadata::decode(payload).ok_or("the first record does not parse")?;
                 if self.live.len() == 1 {
                     self.metadata = metadata;
                 } else if self.metadata != metadata {
                     return Err("the segment does not continue the previous segment");
                 }
             }
-            Kind::Entry => {
+            RecordKind::Entry => {
                 // Check against both the index and the metadata. They disagree if a truncation
                 // record named a nonexistent entry.
                 let held = self.index.last().map(|(last, _)| last + 1);
-                if [self.metadata.next(), held].into_iter().flatten().any(|next| next != index) {
+                if [self.metadata.next_index(), held]
+                    .into_iter()
+                    .flatten()
+                    .any(|next| next != index)
+                {
                     return Err("an entry is out of sequence");
                 }
                 self.metadata.last = Some((index, term));
-                let place = Place { segment: Arc::clone(segment), offset };
-                self.index.push_placed(index, term, payload.len(), place);
+                let location = EntryLocation { segment: Arc::clone(segment), offset };
+                self.index.push_durable(index, term, payload.len(), location);
                 let live = self.live.back_mut().expect("the segment being read is in it");
                 live.highest = live.highest.max(Some(index));
             }
-            Kind::Vote => {
+            RecordKind::Vote => {
                 self.metadata.set_vote(payload.to_vec());
                 if self.metadata.vote_number != index {
                     return Err("a vote is out of sequence");
                 }
             }
-            Kind::Committed => self.metadata.committed = Some(payload.to_vec()),
-            Kind::Truncate => {
+            RecordKind::Committed => self.metadata.committed = Some(payload.to_vec()),
+            RecordKind::Truncate => {
                 self.metadata.last = (!flag).then_some((index, term));
                 self.index.truncate((!flag).then_some(index));
             }
-            Kind::Purged => {
-                self.metadata.purge(Purged { index, term, note: payload.to_vec() });
+            RecordKind::Purged => {
+                self.metadata.purge(PurgePoint { index, term, note: payload.to_vec() });
                 self.index.purge(index);
             }
-            Kind::End => {}
+            RecordKind::End => {}
         }
         Ok(())
     }
@@ -337,6 +342,6 @@ impl<'a> Replay<'a> {
     }
 }
 
-fn at(offset: u64) -> usize {
+fn to_usize(offset: u64) -> usize {
     usize::try_from(offset).expect("a segment fits in memory")
 }

@@ -8,16 +8,16 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::entry::Identity;
+use crate::entry::LogOwner;
 use crate::files::{DataFile, Files};
-use crate::format::{END_BYTES, HEADER_BYTES, Header, Kind, Record, record_bytes};
-use crate::metadata::Metadata;
+use crate::format::{END_BYTES, HEADER_BYTES, Record, RecordKind, SegmentHeader, record_bytes};
+use crate::metadata::LogMetadata;
 
 /// The number of spare segment files to keep: the next one to be used, and one from the last purge.
 const SPARES_MAX: usize = 2;
-const PAGE: u64 = 4096;
+const PAGE_BYTES: u64 = 4096;
 /// The delay before retrying a failed segment preallocation, for example on a full disk.
-const TRY_AGAIN: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 const CHUNK_BYTES_MAX: u64 = 1 << 20;
 /// Files are zero-filled in writes of at most this size. Linux caches a large write as one
 /// page-cache folio, which slows every later write and fsync within it.
@@ -46,7 +46,7 @@ pub(crate) fn is_spare(name: &str) -> bool {
 }
 
 #[derive(Debug)]
-struct Spare {
+struct SpareFile {
     path: PathBuf,
     file: Arc<dyn DataFile>,
     fresh: bool,
@@ -57,13 +57,13 @@ struct Spare {
 pub(crate) struct SegmentPool {
     pub(crate) dir: PathBuf,
     pub(crate) files: Arc<dyn Files>,
-    identity: Identity,
+    identity: LogOwner,
     segment_bytes: u64,
-    spares: Vec<Spare>,
+    spares: Vec<SpareFile>,
     /// The spare file being zero-filled, and the number of bytes filled so far.
-    filling: Option<(Spare, u64)>,
+    filling: Option<(SpareFile, u64)>,
     /// When preallocating a segment file last failed.
-    gave_up: Option<Instant>,
+    failed_at: Option<Instant>,
     numbers: u64,
 }
 
@@ -71,38 +71,40 @@ impl SegmentPool {
     pub(crate) fn new(
         dir: &Path,
         files: Arc<dyn Files>,
-        identity: Identity,
+        identity: LogOwner,
         segment_bytes: u64,
     ) -> Self {
         Self {
             dir: dir.to_owned(),
             files,
             identity,
-            segment_bytes: segment_bytes.max(PAGE).next_multiple_of(PAGE),
+            segment_bytes: segment_bytes.max(PAGE_BYTES).next_multiple_of(PAGE_BYTES),
             spares: Vec::new(),
             filling: None,
-            gave_up: None,
+            failed_at: None,
             numbers: 0,
         }
     }
 
     /// Durably creates segment number `sequence`, with the metadata as its first record and space
     /// for one more record of the given size. Returns the segment and its write offset.
-    pub(crate) fn make(
+    pub(crate) fn create_segment(
         &mut self,
         sequence: u64,
-        metadata: &Metadata,
-        room: u64,
+        metadata: &LogMetadata,
+        record_size: u64,
     ) -> io::Result<(Segment, u64)> {
         let state = metadata.encode();
         let start = HEADER_BYTES as u64 + record_bytes(state.len()) as u64;
-        let bytes = (start + room + END_BYTES).next_multiple_of(PAGE).max(self.segment_bytes);
+        let bytes =
+            (start + record_size + END_BYTES).next_multiple_of(PAGE_BYTES).max(self.segment_bytes);
         let spare = self.take(bytes)?;
         let salt = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
-        let header = Header { identity: self.identity, sequence, salt, bytes, fresh: spare.fresh };
+        let header =
+            SegmentHeader { identity: self.identity, sequence, salt, bytes, fresh: spare.fresh };
         let mut buffer = header.encode().to_vec();
         Record {
-            kind: Kind::State,
+            kind: RecordKind::State,
             flag: false,
             index: 0,
             term: 0,
@@ -114,21 +116,21 @@ impl SegmentPool {
         spare.file.sync_data()?;
         self.files.rename(&spare.path, &segment_path(&self.dir, sequence))?;
         self.files.sync_dir(&self.dir)?;
-        self.gave_up = None;
+        self.failed_at = None;
         Ok((Segment { sequence, salt, bytes, file: spare.file }, start))
     }
 
     /// Zero-fills part of the next segment file in advance, so that a segment switch rarely has to
     /// wait. A failure is only logged.
-    pub(crate) fn prepare(&mut self) {
-        let gave_up = self.gave_up.is_some_and(|at| at.elapsed() < TRY_AGAIN);
+    pub(crate) fn preallocate(&mut self) {
+        let gave_up = self.failed_at.is_some_and(|at| at.elapsed() < RETRY_DELAY);
         if !self.spares.is_empty() || gave_up {
             return;
         }
-        let chunk = (self.segment_bytes / 64).clamp(PAGE, CHUNK_BYTES_MAX);
+        let chunk = (self.segment_bytes / 64).clamp(PAGE_BYTES, CHUNK_BYTES_MAX);
         if let Err(error) = self.fill(chunk, true) {
             tracing::warn!(%error, "no spare segment could be prepared");
-            self.gave_up = Some(Instant::now());
+            self.failed_at = Some(Instant::now());
             if let Some((spare, _)) = self.filling.take() {
                 // If deleting the partial file fails, the next startup deletes it.
                 let _ = self.files.remove(&spare.path);
@@ -144,7 +146,7 @@ impl SegmentPool {
                 let spare = self.next_path();
                 self.files.rename(&path, &spare)?;
                 let file = Arc::clone(&segment.file);
-                self.spares.push(Spare { path: spare, file, fresh: false });
+                self.spares.push(SpareFile { path: spare, file, fresh: false });
             } else {
                 self.files.remove(&path)?;
             }
@@ -154,12 +156,12 @@ impl SegmentPool {
         self.files.sync_dir(&self.dir)
     }
 
-    fn take(&mut self, bytes: u64) -> io::Result<Spare> {
+    fn take(&mut self, bytes: u64) -> io::Result<SpareFile> {
         if bytes != self.segment_bytes {
             let path = self.next_path();
             let file = self.files.create(&path)?;
             write_zeros(file.as_ref(), 0, bytes)?;
-            return Ok(Spare { path, file, fresh: true });
+            return Ok(SpareFile { path, file, fresh: true });
         }
         while self.spares.is_empty() {
             self.fill(self.segment_bytes, false)?;
@@ -171,7 +173,7 @@ impl SegmentPool {
         if self.filling.is_none() {
             let path = self.next_path();
             let file = self.files.create(&path)?;
-            self.filling = Some((Spare { path, file, fresh: true }, 0));
+            self.filling = Some((SpareFile { path, file, fresh: true }, 0));
         }
         let (spare, filled) = self.filling.as_mut().expect("it was just made");
         let upto = (*filled + chunk).min(self.segment_bytes);

@@ -7,10 +7,10 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::entry::Identity;
+use crate::entry::LogOwner;
 use crate::error::OpenError;
 use crate::files::{DataFile, Files};
-use crate::format::{self, Unreadable, count_at, identity_at, u64_at};
+use crate::format::{self, HeaderError, counter_at, identity_at, u64_at};
 use crate::metadata::{put_bytes, put_id, take, take_bytes, take_id};
 
 const MAGIC: [u8; 8] = *b"STRMTAIL";
@@ -21,7 +21,7 @@ const FILE: &str = "tail";
 pub(crate) const VOTE_BYTES_MAX: usize = 2048;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct TailMarker {
     /// The sequence number of the oldest segment in use.
     pub(crate) oldest: u64,
     /// The sequence number of the newest segment. `salt` identifies its file, which is durable up
@@ -36,22 +36,22 @@ pub(crate) struct Mark {
 }
 
 #[derive(Debug)]
-pub(crate) struct Tail {
+pub(crate) struct TailFile {
     file: Arc<dyn DataFile>,
-    identity: Identity,
+    identity: LogOwner,
     /// The sequence number of the last marker written. Even numbers go to the file's first page,
     /// odd ones to the second.
     count: u64,
 }
 
-impl Tail {
+impl TailFile {
     /// Creates the tail marker file atomically, by a rename. Its presence means that the log was
     /// fully created.
     pub(crate) fn create(
         files: &dyn Files,
         dir: &Path,
-        identity: Identity,
-        mark: &Mark,
+        identity: LogOwner,
+        mark: &TailMarker,
     ) -> io::Result<Self> {
         let unnamed = dir.join("tail.new");
         let mut tail = Self { file: files.create(&unnamed)?, identity, count: 1 };
@@ -68,8 +68,8 @@ impl Tail {
     pub(crate) fn open(
         files: &dyn Files,
         dir: &Path,
-        identity: Identity,
-    ) -> Result<(Self, Mark), OpenError> {
+        identity: LogOwner,
+    ) -> Result<(Self, TailMarker), OpenError> {
         let path = dir.join(FILE);
         let io = |source| OpenError::Io { path: path.clone(), source };
         let file = match files.open(&path) {
@@ -84,23 +84,23 @@ impl Tail {
         }
         let mut bytes = vec![0; 2 * SLOT_BYTES];
         file.read_exact_at(&mut bytes, 0).map_err(io)?;
-        let mut newest: Option<(u64, Mark)> = None;
+        let mut newest: Option<(u64, TailMarker)> = None;
         let mut unreadable = None;
         for slot in bytes.chunks_exact(SLOT_BYTES) {
             match decode(slot) {
                 Ok((found, _, _)) if found != identity => {
-                    return Err(OpenError::Foreign { found, expected: identity });
+                    return Err(OpenError::WrongOwner { found, expected: identity });
                 }
                 Ok((_, count, mark)) => {
                     if newest.as_ref().is_none_or(|(newest, _)| *newest < count) {
                         newest = Some((count, mark));
                     }
                 }
-                Err(Unreadable::Newer(found)) => {
+                Err(HeaderError::Newer(found)) => {
                     let supported = format::VERSION;
                     return Err(OpenError::NewerFormat { file: path, found, supported });
                 }
-                Err(Unreadable::Damaged(what)) => unreadable = Some(what),
+                Err(HeaderError::Damaged(what)) => unreadable = Some(what),
             }
         }
         match (newest, unreadable) {
@@ -115,7 +115,7 @@ impl Tail {
     }
 
     /// Overwrites the older of the file's two marker copies, and syncs it.
-    pub(crate) fn write(&mut self, mark: &Mark) -> io::Result<()> {
+    pub(crate) fn write(&mut self, mark: &TailMarker) -> io::Result<()> {
         self.count += 1;
         let slot = (self.count % 2) * SLOT_BYTES as u64;
         self.file.write_all_at(&self.encode(self.count, mark), slot)?;
@@ -124,12 +124,12 @@ impl Tail {
 
     /// Overwrites both marker copies in turn, so that neither refers to a segment that is about to
     /// be removed.
-    pub(crate) fn write_twice(&mut self, mark: &Mark) -> io::Result<()> {
+    pub(crate) fn write_twice(&mut self, mark: &TailMarker) -> io::Result<()> {
         self.write(mark)?;
         self.write(mark)
     }
 
-    fn encode(&self, count: u64, mark: &Mark) -> Vec<u8> {
+    fn encode(&self, count: u64, mark: &TailMarker) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(SLOT_BYTES);
         bytes.extend_from_slice(&MAGIC);
         bytes.extend_from_slice(&format::VERSION.to_le_bytes());
@@ -148,21 +148,21 @@ impl Tail {
     }
 }
 
-fn decode(slot: &[u8]) -> Result<(Identity, u64, Mark), Unreadable> {
+fn decode(slot: &[u8]) -> Result<(LogOwner, u64, TailMarker), HeaderError> {
     format::unseal(slot, MAGIC)?;
     let mut rest = &slot[40..];
     let mark = (|| {
         let numbers = take(&mut rest, 48)?;
-        let mark = Mark {
-            oldest: count_at(numbers, 8)?,
-            sequence: count_at(numbers, 16)?,
+        let mark = TailMarker {
+            oldest: counter_at(numbers, 8)?,
+            sequence: counter_at(numbers, 16)?,
             salt: u64_at(numbers, 24),
             offset: u64_at(numbers, 32),
-            vote_number: count_at(numbers, 40)?,
+            vote_number: counter_at(numbers, 40)?,
             last: take_id(&mut rest)?,
             vote: take_bytes(&mut rest)?,
         };
-        Some((identity_at(slot, 16), count_at(numbers, 0)?, mark))
+        Some((identity_at(slot, 16), counter_at(numbers, 0)?, mark))
     })();
-    mark.ok_or(Unreadable::Damaged("a slot of the tail marker does not parse"))
+    mark.ok_or(HeaderError::Damaged("a slot of the tail marker does not parse"))
 }

@@ -7,67 +7,67 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use crate::entry::{Entry, Purged, Stats};
+use crate::entry::{Entry, PurgePoint, Stats};
 use crate::error::WriteError;
-use crate::index::Index;
-use crate::journal::{Journal, Placed};
-use crate::metadata::Metadata;
+use crate::index::EntryIndex;
+use crate::journal::{Journal, WrittenEntry};
+use crate::metadata::LogMetadata;
 
 /// A batch with at least this many entries indicates many concurrent writers.
-const BUSY: usize = 4;
+const BUSY_ENTRIES: usize = 4;
 /// With many writers, wait this long for more entries before the next sync. Fewer and larger
 /// batches cost the disk and the processor less, and the delay is small compared with a sync.
 const LINGER: Duration = Duration::from_millis(1);
 
 /// A completion callback. The writer thread calls it once, in request order, so a slow callback
 /// delays the log. If the log has already stopped, it runs immediately on the caller's thread.
-pub type Done = Box<dyn FnOnce(Result<(), WriteError>) + Send>;
+pub type WriteCallback = Box<dyn FnOnce(Result<(), WriteError>) + Send>;
 
-pub(crate) enum Operation {
+pub(crate) enum WriteRequest {
     /// Appends entries, each paired with its unique ID in the in-memory index.
-    Append(Vec<(u64, Arc<Entry>)>, Done),
+    Append(Vec<(u64, Arc<Entry>)>, WriteCallback),
     /// Writes nothing, but completes only after all earlier requests.
-    Barrier(Done),
+    Barrier(WriteCallback),
     Committed(Vec<u8>),
-    Purge(Purged, Done),
-    Refused(WriteError, Done),
-    Truncate(Option<(u64, u64)>, Done),
-    Vote(Vec<u8>, Done),
+    Purge(PurgePoint, WriteCallback),
+    Rejected(WriteError, WriteCallback),
+    Truncate(Option<(u64, u64)>, WriteCallback),
+    Vote(Vec<u8>, WriteCallback),
 }
 
 /// State shared between the log handles and the writer thread. One lock covers the queue, index and
 /// metadata, so they all see writes in the same order.
-pub(crate) struct State {
-    pub(crate) queue: VecDeque<Operation>,
+pub(crate) struct WriterState {
+    pub(crate) queue: VecDeque<WriteRequest>,
     /// The entries visible to readers, including those still queued for writing.
-    pub(crate) index: Index,
-    pub(crate) metadata: Metadata,
+    pub(crate) index: EntryIndex,
+    pub(crate) metadata: LogMetadata,
     pub(crate) durable: Option<u64>,
-    pub(crate) waiters: Vec<(u64, Done)>,
+    pub(crate) waiters: Vec<(u64, WriteCallback)>,
     /// Set once the log is closed or has failed. Further writes get this error.
     pub(crate) stopped: Option<WriteError>,
     pub(crate) stats: Stats,
 }
 
-pub(crate) struct Shared {
-    state: Mutex<State>,
+pub(crate) struct WriterShared {
+    state: Mutex<WriterState>,
     work: Condvar,
     idle_mark: Duration,
     cache_bytes: usize,
 }
 
-enum Next {
-    Batch(VecDeque<Operation>),
+enum WriterAction {
+    Batch(VecDeque<WriteRequest>),
     Mark,
     Stop,
 }
 
-impl Shared {
-    pub(crate) fn new(state: State, idle_mark: Duration, cache_bytes: usize) -> Self {
+impl WriterShared {
+    pub(crate) fn new(state: WriterState, idle_mark: Duration, cache_bytes: usize) -> Self {
         Self { state: Mutex::new(state), work: Condvar::new(), idle_mark, cache_bytes }
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, WriterState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -91,7 +91,7 @@ impl Shared {
             state.stopped = Some(error.clone());
             (std::mem::take(&mut state.queue), std::mem::take(&mut state.waiters))
         };
-        let waiting = queue.into_iter().filter_map(Operation::into_done);
+        let waiting = queue.into_iter().filter_map(WriteRequest::into_done);
         for done in waiting.chain(waiters.into_iter().map(|(_, done)| done)) {
             // A panic in one callback must not keep the others from being called.
             let _ = catch_unwind(AssertUnwindSafe(|| done(Err(error.clone()))));
@@ -103,45 +103,46 @@ impl Shared {
         let mut busy = false;
         loop {
             match self.next(journal, busy) {
-                Next::Batch(operations) => {
-                    busy = operations.iter().map(Operation::entries).sum::<usize>() >= BUSY;
-                    let mut dones = Vec::with_capacity(operations.len());
-                    match write(journal, operations, &mut dones) {
-                        Ok(placed) => self.publish(journal, placed, dones),
+                WriterAction::Batch(operations) => {
+                    busy =
+                        operations.iter().map(WriteRequest::entries).sum::<usize>() >= BUSY_ENTRIES;
+                    let mut callbacks = Vec::with_capacity(operations.len());
+                    match write(journal, operations, &mut callbacks) {
+                        Ok(placed) => self.publish(journal, placed, callbacks),
                         Err(error) => {
                             let error = poisoned(&error);
                             // Mark the log as stopped before running callbacks, so that none of
                             // them can queue another write.
                             self.lock().stopped = Some(error.clone());
-                            for (done, _) in dones {
+                            for (done, _) in callbacks {
                                 done(Err(error.clone()));
                             }
                             return Err(error);
                         }
                     }
-                    journal.prepare();
+                    journal.preallocate();
                 }
-                Next::Mark => journal.mark().map_err(|error| poisoned(&error))?,
-                Next::Stop => return journal.close().map_err(|error| poisoned(&error)),
+                WriterAction::Mark => journal.mark().map_err(|error| poisoned(&error))?,
+                WriterAction::Stop => return journal.close().map_err(|error| poisoned(&error)),
             }
         }
     }
 
-    fn next(&self, journal: &Journal, busy: bool) -> Next {
+    fn next(&self, journal: &Journal, busy: bool) -> WriterAction {
         let mut state = self.lock();
         loop {
             if !state.queue.is_empty() {
                 if busy {
-                    let more = |state: &mut State| {
-                        state.stopped.is_none() && state.queue.iter().all(Operation::may_wait)
+                    let more = |state: &mut WriterState| {
+                        state.stopped.is_none() && state.queue.iter().all(WriteRequest::may_wait)
                     };
                     let lingered = self.work.wait_timeout_while(state, LINGER, more);
                     state = lingered.unwrap_or_else(PoisonError::into_inner).0;
                 }
-                return Next::Batch(std::mem::take(&mut state.queue));
+                return WriterAction::Batch(std::mem::take(&mut state.queue));
             }
             if state.stopped.is_some() {
-                return Next::Stop;
+                return WriterAction::Stop;
             }
             let due = journal.mark_due(self.idle_mark);
             let Some(due) = due else {
@@ -150,7 +151,7 @@ impl Shared {
             };
             let Some(rest) = due.checked_duration_since(Instant::now()).filter(|r| !r.is_zero())
             else {
-                return Next::Mark;
+                return WriterAction::Mark;
             };
             let waited = self.work.wait_timeout(state, rest);
             state = waited.unwrap_or_else(PoisonError::into_inner).0;
@@ -162,15 +163,15 @@ impl Shared {
     fn publish(
         &self,
         journal: &Journal,
-        placed: Vec<Placed>,
-        dones: Vec<(Done, Result<(), WriteError>)>,
+        placed: Vec<WrittenEntry>,
+        callbacks: Vec<(WriteCallback, Result<(), WriteError>)>,
     ) {
         let ready = {
             let mut state = self.lock();
             let purged = journal.metadata().purged.as_ref().map(|purged| purged.index);
             state.durable = state.durable.max(purged);
-            for Placed { index, id, place } in placed {
-                if state.index.place(index, id, place) {
+            for WrittenEntry { index, id, location } in placed {
+                if state.index.set_location(index, id, location) {
                     state.durable = state.durable.max(Some(index));
                 }
             }
@@ -183,7 +184,7 @@ impl Shared {
             state.waiters = waiting;
             ready
         };
-        for (done, outcome) in dones {
+        for (done, outcome) in callbacks {
             done(outcome);
         }
         for (_, done) in ready {
@@ -194,35 +195,35 @@ impl Shared {
 
 fn write(
     journal: &mut Journal,
-    operations: VecDeque<Operation>,
-    dones: &mut Vec<(Done, Result<(), WriteError>)>,
-) -> io::Result<Vec<Placed>> {
+    operations: VecDeque<WriteRequest>,
+    callbacks: &mut Vec<(WriteCallback, Result<(), WriteError>)>,
+) -> io::Result<Vec<WrittenEntry>> {
     let mut outcome = Ok(());
     for operation in operations {
         let (put, done) = match operation {
             // After an error, only collect the callbacks of the rest of the batch.
             operation if outcome.is_err() => {
-                dones.extend(operation.into_done().map(|done| (done, Ok(()))));
+                callbacks.extend(operation.into_done().map(|done| (done, Ok(()))));
                 continue;
             }
-            Operation::Append(entries, done) => {
+            WriteRequest::Append(entries, done) => {
                 let mut entries = entries.iter();
                 (entries.try_for_each(|(id, entry)| journal.put_entry(entry, *id)), done)
             }
-            Operation::Barrier(done) => (Ok(()), done),
-            Operation::Committed(committed) => {
+            WriteRequest::Barrier(done) => (Ok(()), done),
+            WriteRequest::Committed(committed) => {
                 journal.set_committed(committed);
                 continue;
             }
-            Operation::Purge(purged, done) => (journal.put_purged(purged), done),
-            Operation::Refused(error, done) => {
-                dones.push((done, Err(error)));
+            WriteRequest::Purge(purged, done) => (journal.put_purged(purged), done),
+            WriteRequest::Rejected(error, done) => {
+                callbacks.push((done, Err(error)));
                 continue;
             }
-            Operation::Truncate(keep, done) => (journal.put_truncate(keep), done),
-            Operation::Vote(vote, done) => (journal.put_vote(vote), done),
+            WriteRequest::Truncate(keep, done) => (journal.put_truncate(keep), done),
+            WriteRequest::Vote(vote, done) => (journal.put_vote(vote), done),
         };
-        dones.push((done, Ok(())));
+        callbacks.push((done, Ok(())));
         outcome = put;
     }
     outcome?;
@@ -233,7 +234,7 @@ fn poisoned(cause: &impl ToString) -> WriteError {
     WriteError::Poisoned { cause: cause.to_string().into() }
 }
 
-impl Operation {
+impl WriteRequest {
     fn entries(&self) -> usize {
         if let Self::Append(entries, _) = self { entries.len() } else { 0 }
     }
@@ -242,12 +243,12 @@ impl Operation {
         matches!(self, Self::Append(..) | Self::Barrier(_) | Self::Committed(_))
     }
 
-    fn into_done(self) -> Option<Done> {
+    fn into_done(self) -> Option<WriteCallback> {
         match self {
             Self::Append(_, done)
             | Self::Barrier(done)
             | Self::Purge(_, done)
-            | Self::Refused(_, done)
+            | Self::Rejected(_, done)
             | Self::Truncate(_, done)
             | Self::Vote(_, done) => Some(done),
             Self::Committed(_) => None,

@@ -1,7 +1,5 @@
 //! Read-only analysis of access: explaining decisions, listing who has access, and testing draft policies.
 
 pub(crate) mod explain;
-pub(crate) mod who_can;
 pub(crate) mod replay;
-pub(crate) mod explain;
-
+pub(crate) mod who_can;

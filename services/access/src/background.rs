@@ -9,62 +9,63 @@ use pipeline::Error;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::service::Access;
+use crate::service::AccessService;
 
-const LOOK: Duration = Duration::from_millis(500);
-const LIMIT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of principals whose groups are recorded in one Raft entry.
-const NOTED_AT_ONCE: usize = 32;
+const PRINCIPALS_PER_ENTRY: usize = 32;
 /// How often a principal's group memberships are recorded again if they have not changed.
-const SEEN_AGAIN: Span = Span::from_hours(24);
+const GROUPS_REFRESH_INTERVAL: Span = Span::from_hours(24);
 
-impl Access {
+impl AccessService {
     /// Runs the background tasks until the future is dropped.
-    pub async fn keep(self) {
+    pub async fn run_background_tasks(self) {
         // Fetch each issuer's keys in its own task, so that a slow issuer does not delay the
         // others.
         let mut fetches = JoinSet::new();
         loop {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
             while fetches.try_join_next().is_some() {}
             if self.local.is_leader()
-                && let Err(error) = self.lead(&mut fetches).await
+                && let Err(error) = self.run_leader_tasks(&mut fetches).await
             {
                 tracing::debug!(%error, "an access control background task failed and will be retried");
             }
         }
     }
 
-    async fn lead(&self, fetches: &mut JoinSet<()>) -> Result<(), Error> {
-        self.system.ensure_access_control(Instant::now() + LIMIT).await?;
+    async fn run_leader_tasks(&self, fetches: &mut JoinSet<()>) -> Result<(), Error> {
+        self.system.ensure_access_control(Instant::now() + COMMIT_TIMEOUT).await?;
         for issuer in self.local.read(|view| view::issuers(view))? {
-            if let Some(held) = self.take_if_due(&issuer)? {
+            if let Some(guard) = self.lock_if_refresh_due(&issuer)? {
                 let access = self.clone();
                 fetches.spawn(async move {
-                    access.renew_keys(&issuer.name, &held).await;
+                    access.refresh_keys(&issuer.name, &guard).await;
                 });
             }
         }
         while self.local.read(|view| view::has_uncounted_keys(view))? {
-            self.system.commit(CountKeys, Instant::now() + LIMIT).await?;
+            self.system.commit(CountKeys, Instant::now() + COMMIT_TIMEOUT).await?;
         }
-        self.note_groups().await
+        self.record_groups().await
     }
 
     /// Commits the group memberships seen in recent credentials, if they have changed or their
     /// record is old.
-    pub(crate) async fn note_groups(&self) -> Result<(), Error> {
-        let (now, mut seen) = (self.local.now(), Vec::from_iter(self.requests.sightings().take()));
-        let is_news = |(principal, groups): &(Principal, Vec<String>)| match self
+    pub(crate) async fn record_groups(&self) -> Result<(), Error> {
+        let (now, mut seen) =
+            (self.local.now(), Vec::from_iter(self.requests.observed_groups().take()));
+        let needs_update = |(principal, groups): &(Principal, Vec<String>)| match self
             .local
-            .read(|view| view::sighting(view, principal))
+            .read(|view| view::group_observation(view, principal))
         {
-            Ok(Some(last)) => last.groups != *groups || last.at.plus(SEEN_AGAIN) < now,
+            Ok(Some(last)) => last.groups != *groups || last.at.plus(GROUPS_REFRESH_INTERVAL) < now,
             Ok(None) | Err(_) => !groups.is_empty(),
         };
-        seen.retain(is_news);
-        for some in seen.chunks(NOTED_AT_ONCE) {
-            self.system.commit(NoteGroups(some.to_vec()), Instant::now() + LIMIT).await?;
+        seen.retain(needs_update);
+        for chunk in seen.chunks(PRINCIPALS_PER_ENTRY) {
+            self.system.commit(NoteGroups(chunk.to_vec()), Instant::now() + COMMIT_TIMEOUT).await?;
         }
         Ok(())
     }

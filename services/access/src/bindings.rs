@@ -1,99 +1,103 @@
 //! Role bindings, which grant a role to a principal or group in the cluster or in a namespace.
 
-use model::{Binding, CreateBinding, DeleteBinding, Holder, Principal, view};
+use model::{Binding, CreateBinding, DeleteBinding, Principal, RoleHolder, view};
 use model_types::{BindingId, Right, Scope, TokenRole};
-use pipeline::{Caller, Changed, Error, Invocation, Page, Sight};
+use pipeline::{AuthorizationContext, Caller, ChangeResponse, Error, Page, RequestContext};
 
-use crate::escalation::Ceiling;
+use crate::escalation::EscalationCheck;
 use crate::messages;
 use crate::render;
-use crate::service::{Access, Listed, paged};
+use crate::service::{AccessService, ListPage, paginate};
 use crate::validate::{self, invalid};
 
 /// The maximum number of bindings to scan for one page when filtering by role.
-const LOOKED_AT: usize = 10_000;
+const SCAN_MAX: usize = 10_000;
 
-impl Access {
+impl AccessService {
     /// Grants a role in the request's scope, subject to the privilege-escalation check.
     pub async fn create_binding(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         messages::CreateBinding { subject, role }: &messages::CreateBinding,
-    ) -> Result<Changed<messages::Binding>, Error> {
-        let id = BindingId(self.local.seams().id()?);
-        let decide = |sight: &Sight<'_>| {
+    ) -> Result<ChangeResponse<messages::Binding>, Error> {
+        let id = BindingId(self.local.environment().random_id()?);
+        let decide = |authz: &AuthorizationContext<'_>| {
             let (holder, scope) =
-                (validate::holder(sight, "subject", subject)?, sight.request().scope());
+                (validate::holder(authz, "subject", subject)?, authz.request().scope());
             if *role == TokenRole::Operator && scope != Scope::Cluster {
                 return Err(invalid(
                     "`operator` is a cluster-wide role: bind it at /v1/cluster/bindings",
                 ));
             }
-            validate::check_exists(sight, "subject", &holder)?;
-            Ceiling::of(sight)?.check_binding(&holder, *role, &scope)?;
+            validate::check_exists(authz, "subject", &holder)?;
+            EscalationCheck::new(authz)?.check_binding(&holder, *role, &scope)?;
             Ok(CreateBinding { id, holder, role: *role, scope })
         };
-        Ok(self.change_rules(invocation, decide).await?.map(|made| render::binding(&made)))
+        Ok(self.change_rules(request, decide).await?.map(|created| render::binding(&created)))
     }
 
     /// Lists role bindings in id order. With a role filter, a page may be short even though more
     /// pages follow.
-    pub async fn bindings(
+    pub async fn list_bindings(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         (subject, role): (Option<&str>, Option<TokenRole>),
         page: &Page,
-    ) -> Result<Listed<messages::Binding>, Error> {
-        let look = |sight: &Sight<'_>| {
-            let foreign = || {
+    ) -> Result<ListPage<messages::Binding>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let invalid_token = || {
                 Error::invalid_field(
                     "page_token",
                     "`page_token` must be a `next_page_token` returned by this list",
                 )
             };
-            let after = page.after.as_deref().map(|id| BindingId::parse(id).ok_or_else(foreign));
-            let (after, scope) = (after.transpose()?, sight.request().scope());
-            let most = if role.is_some() { LOOKED_AT } else { page.size + 1 };
+            let after =
+                page.after.as_deref().map(|id| BindingId::parse(id).ok_or_else(invalid_token));
+            let (after, scope) = (after.transpose()?, authz.request().scope());
+            let max = if role.is_some() { SCAN_MAX } else { page.size + 1 };
             let mut found = match subject {
-                Some(text) => view::bindings_of(sight, &validate::holder(sight, "subject", text)?)?,
-                None => view::bindings(sight, &scope, after, most)?,
+                Some(text) => view::bindings_of(authz, &validate::holder(authz, "subject", text)?)?,
+                None => view::bindings(authz, &scope, after, max)?,
             };
-            let reached = found.get(LOOKED_AT - 1).map(|last| last.id.to_string());
+            let reached = found.get(SCAN_MAX - 1).map(|last| last.id.to_string());
             found.retain(|it| {
                 it.scope == scope && Some(it.id) > after && role.is_none_or(|role| role == it.role)
             });
             found.sort_by_key(|binding| binding.id);
-            let (found, next) = paged(found, page, |binding| binding.id.to_string());
+            let (found, next) = paginate(found, page, |binding| binding.id.to_string());
             Ok((found.iter().map(render::binding).collect(), next.or(reached)))
         };
-        self.read(invocation, look).await
+        self.read(request, read).await
     }
 
     pub async fn delete_binding(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         id: BindingId,
-    ) -> Result<Changed<()>, Error> {
-        let decide = |sight: &Sight<'_>| {
-            let scope = sight.request().scope();
-            let revision = view::binding(sight, &scope, id)?.map(|it| it.revision);
+    ) -> Result<ChangeResponse<()>, Error> {
+        let decide = |authz: &AuthorizationContext<'_>| {
+            let scope = authz.request().scope();
+            let revision = view::binding(authz, &scope, id)?.map(|it| it.revision);
             Ok(DeleteBinding {
                 scope,
                 id,
-                expected: sight.request().precondition.expected(revision),
+                expected: authz.request().precondition.expected(revision),
             })
         };
-        self.change_rules(invocation, decide).await
+        self.change_rules(request, decide).await
     }
 }
 
 /// Returns the role bindings of a caller and of the caller's groups.
-pub(crate) fn of_caller(sight: &Sight<'_>, caller: &Caller) -> Result<Vec<Binding>, Error> {
+pub(crate) fn caller_bindings(
+    authz: &AuthorizationContext<'_>,
+    caller: &Caller,
+) -> Result<Vec<Binding>, Error> {
     let groups =
-        caller.subject.groups().iter().filter_map(|id| Holder::parse(&format!("group:{id}")));
+        caller.subject.groups().iter().filter_map(|id| RoleHolder::parse(&format!("group:{id}")));
     let mut all = Vec::new();
-    for holder in [Holder::Principal(caller.principal.clone())].into_iter().chain(groups) {
-        all.extend(view::bindings_of(sight, &holder)?);
+    for holder in [RoleHolder::Principal(caller.principal.clone())].into_iter().chain(groups) {
+        all.extend(view::bindings_of(authz, &holder)?);
     }
     Ok(all)
 }
@@ -101,17 +105,17 @@ pub(crate) fn of_caller(sight: &Sight<'_>, caller: &Caller) -> Result<Vec<Bindin
 /// Returns the bindings of a token or machine that the caller wants to revoke or renew. If any is
 /// cluster-wide, the caller needs `right` at cluster scope, so that a namespace admin cannot revoke
 /// a cluster admin.
-pub(crate) fn in_reach(
-    sight: &Sight<'_>,
+pub(crate) fn manageable_bindings(
+    authz: &AuthorizationContext<'_>,
     principal: Principal,
     right: Right,
 ) -> Result<Vec<Binding>, Error> {
     // Add the principal's account to the read set, because its revision changes whenever its
     // bindings do.
-    view::account(sight, &principal)?;
-    let bindings = view::bindings_of(sight, &Holder::Principal(principal))?;
+    view::account(authz, &principal)?;
+    let bindings = view::bindings_of(authz, &RoleHolder::Principal(principal))?;
     if bindings.iter().any(|binding| binding.scope == Scope::Cluster) {
-        sight.permit(right, &Scope::Cluster, sight.context())?;
+        authz.require(right, &Scope::Cluster, authz.policy_context())?;
     }
     Ok(bindings)
 }

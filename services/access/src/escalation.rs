@@ -10,53 +10,54 @@
 
 use std::collections::BTreeSet;
 
-use model::{Holder, Principal, view};
+use model::{Principal, RoleHolder, view};
 use model_types::{MachineId, Minting, Right, Scope, TokenRole};
-use pipeline::{Caller, Error, Sight, Site, principal_of};
-use policy::{Effect, Kind, Policy, Principals, Statement};
+use pipeline::{AuthorizationContext, Caller, Error, ProtectedResource, parse_policy_principal};
+use policy::{Effect, Policy, PrincipalKind, PrincipalMatcher, Statement};
 
 /// The maximum number of policies to search for a `forbid` that targets the caller. If there are
 /// more, the check assumes that one does.
-const SINGLING_MAX: usize = 1_000;
+const TARGETED_FORBIDS_MAX: usize = 1_000;
 
-pub(crate) struct Ceiling<'a> {
-    sight: &'a Sight<'a>,
-    is_open: bool,
+pub(crate) struct EscalationCheck<'a> {
+    sight: &'a AuthorizationContext<'a>,
+    is_minting_open: bool,
     /// Whether the caller has every role at cluster scope.
-    holds_all: bool,
+    has_all_roles: bool,
     /// The caller, and the principals that created the caller's credential and so may know it.
     persons: BTreeSet<Principal>,
 }
 
-impl<'a> Ceiling<'a> {
-    pub(crate) fn of(sight: &'a Sight<'a>) -> Result<Self, Error> {
-        let (cluster, caller) = (sight.site_of(&Scope::Cluster)?, sight.caller());
+impl<'a> EscalationCheck<'a> {
+    pub(crate) fn new(authz: &'a AuthorizationContext<'a>) -> Result<Self, Error> {
+        let (cluster, caller) = (authz.load_resource(&Scope::Cluster)?, authz.caller());
         Ok(Self {
-            sight,
-            is_open: view::minting(sight)? == Minting::Open,
-            holds_all: TokenRole::ALL.iter().all(|role| has_role(&cluster, caller, *role)),
-            persons: origin(sight, &caller.principal)?.0,
+            sight: authz,
+            is_minting_open: view::minting(authz)? == Minting::Open,
+            has_all_roles: TokenRole::ALL.iter().all(|role| has_role(&cluster, caller, *role)),
+            persons: persons_and_creator(authz, &caller.principal)?.0,
         })
     }
 
     /// The principals to record as possibly knowing a token or secret that the caller creates.
-    pub(crate) fn heirs(&self) -> BTreeSet<Principal> {
-        let maker = &self.sight.caller().principal;
+    pub(crate) fn inherited_persons(&self) -> BTreeSet<Principal> {
+        let creator = &self.sight.caller().principal;
         // Omit an intermediate token in a chain of creators, because the start of the chain already
         // identifies the person.
-        let is_passed = matches!(maker, Principal::Token(_)) && self.persons.len() > 1;
-        let is_heir = |person: &&Principal| !(self.holds_all || (is_passed && *person == maker));
-        self.persons.iter().filter(is_heir).cloned().collect()
+        let is_intermediate = matches!(creator, Principal::Token(_)) && self.persons.len() > 1;
+        let is_inherited =
+            |person: &&Principal| !(self.has_all_roles || (is_intermediate && *person == creator));
+        self.persons.iter().filter(is_inherited).cloned().collect()
     }
 
     /// Checks that the caller may grant `role` to a credential that the caller controls.
     pub(crate) fn check_role(&self, role: TokenRole, scope: &Scope) -> Result<(), Error> {
-        let site = self.sight.site_of(scope)?;
-        if self.is_lifted(&site) {
+        let site = self.sight.load_resource(scope)?;
+        if self.is_exempt(&site) {
             return Ok(());
         }
         if !has_role(&site, self.sight.caller(), role) {
-            return Err(above(format_args!("the role `{role}` in {scope}")));
+            return Err(escalation_error(format_args!("the role `{role}` in {scope}")));
         }
         self.check_forbids(&site, &|right| role.has(right))
     }
@@ -64,7 +65,7 @@ impl<'a> Ceiling<'a> {
     /// Checks that the caller may grant `role` to a child token. `forbid` policies need no check,
     /// because every request of a child is also authorized as its parent.
     pub(crate) fn check_child(&self, role: TokenRole, scope: &Scope) -> Result<(), Error> {
-        if has_role(&self.sight.site_of(scope)?, self.sight.caller(), role) {
+        if has_role(&self.sight.load_resource(scope)?, self.sight.caller(), role) {
             return Ok(());
         }
         Err(Error::AboveCeiling(format!("the parent does not hold the role `{role}` in {scope}")))
@@ -72,7 +73,7 @@ impl<'a> Ceiling<'a> {
 
     pub(crate) fn check_binding(
         &self,
-        holder: &Holder,
+        holder: &RoleHolder,
         role: TokenRole,
         scope: &Scope,
     ) -> Result<(), Error> {
@@ -82,7 +83,7 @@ impl<'a> Ceiling<'a> {
     pub(crate) fn check_policy(&self, policy: &Policy) -> Result<(), Error> {
         for permit in permits(policy) {
             if self.may_be_own(permit.principals())? {
-                self.check_permit(permit, self.sight.site())?;
+                self.check_permit(permit, self.sight.resource())?;
             }
         }
         Ok(())
@@ -94,16 +95,16 @@ impl<'a> Ceiling<'a> {
         let principal = Principal::Machine(id);
         // This adds the machine's account to the read set. Its revision covers the bindings and
         // policies read below.
-        let machine = self.sight.imagine(&principal, &[], None, false)?;
-        let Some(machine) = machine.filter(|_| !self.holds_all) else { return Ok(()) };
-        for binding in view::bindings_of(self.sight, &Holder::Principal(principal))? {
+        let machine = self.sight.simulate_caller(&principal, &[], None, false)?;
+        let Some(machine) = machine.filter(|_| !self.has_all_roles) else { return Ok(()) };
+        for binding in view::bindings_of(self.sight, &RoleHolder::Principal(principal))? {
             self.check_role(binding.role, &binding.scope)?;
         }
         for (scope, id) in view::policies_naming(self.sight, id)? {
-            let site = self.sight.site_of(&scope)?;
+            let site = self.sight.load_resource(&scope)?;
             let naming = site.policies().filter(|it| (it.scope(), it.id()) == (&scope, &id));
             for permit in naming.flat_map(|policy| permits(policy)) {
-                if permit.is_about(&machine.subject) {
+                if permit.matches_principal(&machine.subject) {
                     self.check_permit(permit, &site)?;
                 }
             }
@@ -113,37 +114,45 @@ impl<'a> Ceiling<'a> {
 
     /// Checks that the caller's roles include everything that `permit` grants. Permissions from
     /// other policies do not count, because they may have narrower conditions.
-    fn check_permit(&self, permit: &Statement, site: &Site) -> Result<(), Error> {
-        if self.is_lifted(site) {
+    fn check_permit(&self, permit: &Statement, site: &ProtectedResource) -> Result<(), Error> {
+        if self.is_exempt(site) {
             return Ok(());
         }
         let applies = |right: Right| {
-            permit.has(right) && right.levels().iter().any(|level| *level >= site.scope.level())
+            permit.matches_action(right)
+                && right.levels().iter().any(|level| *level >= site.scope.level())
         };
         let is_held = |right: &Right| {
-            (self.holds_all || !site.is_policy_only() || right.outlasts_policy_only())
+            (self.has_all_roles || !site.is_policy_only() || right.is_exempt_from_policy_only())
                 && right.roles().any(|role| has_role(site, self.sight.caller(), role))
         };
         match permit.rights().filter(|right| applies(*right)).find(|right| !is_held(right)) {
-            Some(right) => Err(above(format_args!("`{right}` in {}", site.scope))),
+            Some(right) => Err(escalation_error(format_args!("`{right}` in {}", site.scope))),
             None => self.check_forbids(site, &applies),
         }
     }
 
     /// Rejects a grant that would let the caller escape a `forbid` policy by using a new
     /// credential. Checks this scope and all scopes inside it.
-    fn check_forbids(&self, site: &Site, is_given: &dyn Fn(Right) -> bool) -> Result<(), Error> {
+    fn check_forbids(
+        &self,
+        site: &ProtectedResource,
+        is_granted: &dyn Fn(Right) -> bool,
+    ) -> Result<(), Error> {
         // Ignore policy conditions, because they may depend on a specific key or request.
         let binds = |forbid: &Statement, Caller { subject, .. }: &Caller| {
-            let is_named = *forbid.principals() != Principals::Any || forbid.names(subject);
-            forbid.is_about(subject) && (is_named || !self.holds_all)
+            let is_named =
+                *forbid.principals() != PrincipalMatcher::Any || forbid.names_caller(subject);
+            forbid.matches_principal(subject) && (is_named || !self.has_all_roles)
         };
-        let check = |site: &Site| {
+        let check = |site: &ProtectedResource| {
             let all = site.policies().flat_map(|policy| policy.statements());
-            let mut forbids = all.filter(|it| it.singles_out() && it.rights().any(is_given));
-            if forbids.any(|forbid| self.sight.caller().line().any(|caller| binds(forbid, caller)))
-            {
-                return Err(singled_out(&site.scope));
+            let mut forbids =
+                all.filter(|it| it.is_targeted_forbid() && it.rights().any(is_granted));
+            if forbids.any(|forbid| {
+                self.sight.caller().with_ancestors().any(|caller| binds(forbid, caller))
+            }) {
+                return Err(forbid_escape_error(&site.scope));
             }
             Ok(())
         };
@@ -153,43 +162,52 @@ impl<'a> Ceiling<'a> {
         check(site)?;
         // This scan need not be validated at commit: a token that races with a new `forbid` is
         // equivalent to one created just before it.
-        let mut scopes = view::singling_out(self.sight, site.scope.namespace(), SINGLING_MAX + 1)?;
-        if scopes.len() > SINGLING_MAX && !self.holds_all {
-            return Err(singled_out(&site.scope));
+        let mut scopes = view::targeted_forbid_scopes(
+            self.sight,
+            site.scope.namespace(),
+            TARGETED_FORBIDS_MAX + 1,
+        )?;
+        if scopes.len() > TARGETED_FORBIDS_MAX && !self.has_all_roles {
+            return Err(forbid_escape_error(&site.scope));
         }
         scopes.retain(|scope| site.scope.contains(scope));
         scopes.dedup();
-        scopes.into_iter().try_for_each(|scope| check(&self.sight.glance_at(scope)?))
+        scopes.into_iter().try_for_each(|scope| check(&self.sight.load_resource_untracked(scope)?))
     }
 
-    fn is_lifted(&self, site: &Site) -> bool {
+    fn is_exempt(&self, site: &ProtectedResource) -> bool {
         let has = |role| has_role(site, self.sight.caller(), role);
-        self.is_open && (has(TokenRole::Admin) || has(TokenRole::Operator))
+        self.is_minting_open && (has(TokenRole::Admin) || has(TokenRole::Operator))
     }
 
     /// Whether a policy's principal constraint could match the caller, or a token or machine that
     /// the caller has or could create.
-    fn may_be_own(&self, principals: &Principals) -> Result<bool, Error> {
+    fn may_be_own(&self, principals: &PrincipalMatcher) -> Result<bool, Error> {
         let holder = match principals {
-            Principals::Any | Principals::All(Kind::Token | Kind::Service) => return Ok(true),
-            Principals::All(Kind::User) => {
+            PrincipalMatcher::Any
+            | PrincipalMatcher::All(PrincipalKind::Token | PrincipalKind::Service) => {
+                return Ok(true);
+            }
+            PrincipalMatcher::All(PrincipalKind::User) => {
                 return Ok(self.persons.iter().any(|it| matches!(it, Principal::User(..))));
             }
-            Principals::One(kind, id) => principal_of(*kind, id).map(Holder::Principal),
-            Principals::Group(_, id) => Holder::parse(&format!("group:{id}")),
-            Principals::Nobody => None,
+            PrincipalMatcher::One(kind, id) => {
+                parse_policy_principal(*kind, id).map(RoleHolder::Principal)
+            }
+            PrincipalMatcher::Group(_, id) => RoleHolder::parse(&format!("group:{id}")),
+            PrincipalMatcher::Unsatisfiable => None,
         };
         holder.map_or(Ok(false), |holder| self.is_own(&holder))
     }
 
-    fn is_own(&self, holder: &Holder) -> Result<bool, Error> {
+    fn is_own(&self, holder: &RoleHolder) -> Result<bool, Error> {
         let caller = self.sight.caller();
         match holder {
-            Holder::Principal(principal) => {
-                let (persons, owner) = origin(self.sight, principal)?;
+            RoleHolder::Principal(principal) => {
+                let (persons, owner) = persons_and_creator(self.sight, principal)?;
                 Ok(!persons.is_disjoint(&self.persons) || owner.as_ref() == Some(&caller.principal))
             }
-            Holder::Group(issuer, name) => {
+            RoleHolder::Group(issuer, name) => {
                 // A token does not record its creator's groups, so treat it as a member of every
                 // group of the creator's issuer.
                 let is_of_issuer =
@@ -203,42 +221,42 @@ impl<'a> Ceiling<'a> {
 
 /// Returns the principals that may know this principal's credential (including itself), and its
 /// direct creator.
-fn origin(
-    sight: &Sight<'_>,
+fn persons_and_creator(
+    authz: &AuthorizationContext<'_>,
     principal: &Principal,
 ) -> Result<(BTreeSet<Principal>, Option<Principal>), Error> {
     let found = match principal {
-        Principal::Token(id) => view::token_details(sight, *id)?.map(|it| (it.persons, it.owner)),
-        Principal::Machine(id) => view::machine(sight, *id)?.map(|mut it| {
+        Principal::Token(id) => view::token_details(authz, *id)?.map(|it| (it.persons, it.owner)),
+        Principal::Machine(id) => view::machine(authz, *id)?.map(|mut it| {
             it.persons.extend(it.keepers.into_keys());
             (it.persons, Some(it.owner))
         }),
         Principal::User(..)
         | Principal::Service(..)
         | Principal::Cluster
-        | Principal::Recorded(_) => None,
+        | Principal::Unrecognized(_) => None,
     };
     let (mut persons, owner) = found.unwrap_or_default();
     persons.insert(principal.clone());
     Ok((persons, owner))
 }
 
-fn has_role(site: &Site, caller: &Caller, role: TokenRole) -> bool {
-    caller.line().all(|it| site.roles_of(it).contains(role))
+fn has_role(site: &ProtectedResource, caller: &Caller, role: TokenRole) -> bool {
+    caller.with_ancestors().all(|it| site.roles_of(it).contains(role))
 }
 
 fn permits(policy: &Policy) -> impl Iterator<Item = &Statement> {
     policy.statements().iter().filter(|statement| statement.effect() == Effect::Permit)
 }
 
-fn singled_out(scope: &Scope) -> Error {
+fn forbid_escape_error(scope: &Scope) -> Error {
     Error::AboveCeiling(format!(
         "a forbid in {scope} may apply to you but not to the credential that gets this grant: \
          create a child token, which inherits the restriction, or ask another admin"
     ))
 }
 
-fn above(what: std::fmt::Arguments<'_>) -> Error {
+fn escalation_error(what: std::fmt::Arguments<'_>) -> Error {
     Error::AboveCeiling(format!(
         "you do not hold {what}, so you cannot grant it to yourself or to your own groups, \
          tokens or machines: ask another admin, or grant it to another person by name"

@@ -11,43 +11,47 @@ mod warnings;
 use model::{DeleteIssuer, ISSUER_OPTIONS_FORMAT, Issuer, PutIssuer, view};
 use model_types::issuer::IssuerKind;
 use model_types::{Name, Revision};
-use pipeline::{ChangeAccess, Changed, EntityKind, Error, Invocation, Page, Seen, Sight};
+use pipeline::{
+    AuthorizationContext, ChangeAccess, ChangeResponse, EntityKind, Error, Page, ReadResponse,
+    RequestContext,
+};
 
 use self::show::show;
 use crate::messages;
-use crate::service::{Access, Listed, begun, paged};
+use crate::service::{AccessService, ListPage, paginate, require_access_control};
 
-impl Access {
+impl AccessService {
     /// Creates or replaces an issuer, and returns whether it is new. If fetching its keys fails,
     /// the issuer is still stored and reports the error.
     pub async fn put_issuer(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &Name,
-        asked: &messages::PutIssuer,
+        params: &messages::PutIssuer,
         options: &messages::IssuerOptions,
-    ) -> Result<Changed<(messages::Issuer, bool)>, Error> {
-        self.admit_to_fetch(invocation).await?;
-        let config = config::read(name, asked, options, self.verified_email_default(name)?)?;
-        let (mut keys, skipped) = config::pasted_keys(asked, &config)?;
-        self.check_reach(&config)?;
-        let _fetches = self.fetches_of(name).lock_owned().await;
+    ) -> Result<ChangeResponse<(messages::Issuer, bool)>, Error> {
+        self.authorize_fetch(request).await?;
+        let config =
+            config::from_request(name, params, options, self.verified_email_default(name)?)?;
+        let (mut keys, skipped) = config::inline_keys(params, &config)?;
+        self.check_url_allowed(&config)?;
+        let _fetches = self.fetch_lock(name).lock_owned().await;
         let mut fetch = None;
-        if config.fetching().is_some() && !invocation.dry_run {
-            let (fetched, how) = self.fetch(name, &config).await;
-            (keys, fetch) = (fetched, Some(how));
+        if config.fetching().is_some() && !request.dry_run {
+            let (fetched, status) = self.fetch(name, &config).await;
+            (keys, fetch) = (fetched, Some(status));
         }
-        let decide = |sight: &Sight<'_>| {
+        let decide = |authz: &AuthorizationContext<'_>| {
             Ok(PutIssuer {
                 name: name.clone(),
                 config,
                 keys,
                 fetch,
-                expected: expected(sight, name)?,
+                expected: expected_revision(authz, name)?,
             })
         };
-        self.change_rules(invocation, decide).await?.try_map(|put| {
-            let mut issuer = self.shown_issuer(name)?;
+        self.change_rules(request, decide).await?.try_map(|put| {
+            let mut issuer = self.render_stored_issuer(name)?;
             issuer.warnings.extend(skipped);
             Ok((issuer, put.is_new))
         })
@@ -56,60 +60,60 @@ impl Access {
     /// Fetches the issuer's signing keys immediately.
     pub async fn refresh_issuer(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &Name,
-    ) -> Result<Changed<messages::Issuer>, Error> {
-        self.admit_to_fetch(invocation).await?;
-        if invocation.dry_run {
+    ) -> Result<ChangeResponse<messages::Issuer>, Error> {
+        self.authorize_fetch(request).await?;
+        if request.dry_run {
             return self.fetching_issuer(name).and(Err(Error::DryRun));
         }
-        let _fetches = self.fetches_of(name).lock_owned().await;
-        let note = self.fetch_for(name).await?;
-        self.change(invocation, |_| Ok(note)).await?.try_map(|()| self.shown_issuer(name))
+        let _fetches = self.fetch_lock(name).lock_owned().await;
+        let note = self.fetch_key_update(name).await?;
+        self.change(request, |_| Ok(note)).await?.try_map(|()| self.render_stored_issuer(name))
     }
 
     /// Deletes an issuer. The role bindings of its principals remain, and apply to a later issuer
     /// with the same name.
     pub async fn delete_issuer(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &Name,
-    ) -> Result<Changed<()>, Error> {
-        let decide = |sight: &Sight<'_>| {
-            Ok(DeleteIssuer { name: name.clone(), expected: expected(sight, name)? })
+    ) -> Result<ChangeResponse<()>, Error> {
+        let decide = |authz: &AuthorizationContext<'_>| {
+            Ok(DeleteIssuer { name: name.clone(), expected: expected_revision(authz, name)? })
         };
-        self.change_rules(invocation, decide).await
+        self.change_rules(request, decide).await
     }
 
-    pub async fn issuer(
+    pub async fn show_issuer(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &Name,
-    ) -> Result<Seen<messages::Issuer>, Error> {
-        let look = |sight: &Sight<'_>| {
-            let issuer = view::issuer(sight, name)?.ok_or_else(|| {
+    ) -> Result<ReadResponse<messages::Issuer>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let issuer = view::issuer(authz, name)?.ok_or_else(|| {
                 Error::not_found(EntityKind::Issuer, format!("the issuer {name}"))
             })?;
-            self.seen_issuer(sight, &issuer)
+            self.render_issuer(authz, &issuer)
         };
-        self.read(invocation, look).await
+        self.read(request, read).await
     }
 
-    pub async fn issuers(
+    pub async fn list_issuers(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         page: &Page,
-    ) -> Result<Listed<messages::Issuer>, Error> {
-        let look = |sight: &Sight<'_>| {
-            let mut all = view::issuers(sight)?;
+    ) -> Result<ListPage<messages::Issuer>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let mut all = view::issuers(authz)?;
             all.retain(|it| Some(it.name.as_str()) > page.after.as_deref());
-            let (found, next) = paged(all, page, |it| it.name.to_string());
+            let (found, next) = paginate(all, page, |it| it.name.to_string());
             Ok((
-                found.iter().map(|it| self.seen_issuer(sight, it)).collect::<Result<_, _>>()?,
+                found.iter().map(|it| self.render_issuer(authz, it)).collect::<Result<_, _>>()?,
                 next,
             ))
         };
-        self.read(invocation, look).await
+        self.read(request, read).await
     }
 
     /// Lists the issuers that support interactive login. Requires no authentication and reads this
@@ -149,23 +153,27 @@ impl Access {
 
     /// Authorizes the caller early, so that an unauthorized request cannot trigger an outbound
     /// fetch.
-    async fn admit_to_fetch(&self, invocation: &mut Invocation) -> Result<(), Error> {
-        self.system.ensure_access_control(invocation.deadline).await?;
+    async fn authorize_fetch(&self, request: &mut RequestContext) -> Result<(), Error> {
+        self.system.ensure_access_control(request.deadline).await?;
         self.requests
-            .decide::<ChangeAccess, _>(invocation, begun)
+            .decide::<ChangeAccess, _>(request, require_access_control)
             .await
             .map(|(permit, _)| drop(permit.spend()))
     }
 
-    fn shown_issuer(&self, name: &Name) -> Result<messages::Issuer, Error> {
+    fn render_stored_issuer(&self, name: &Name) -> Result<messages::Issuer, Error> {
         let (issuer, body) = self.stored_issuer(name)?;
-        let fetched = self.local.read(|view| view::keys_fetched(view, name))?;
+        let fetched = self.local.read(|view| view::jwks_fetch_status(view, name))?;
         Ok(show(&issuer, &body, fetched, self.reviews.last_failure(&issuer)))
     }
 
-    fn seen_issuer(&self, sight: &Sight<'_>, issuer: &Issuer) -> Result<messages::Issuer, Error> {
+    fn render_issuer(
+        &self,
+        authz: &AuthorizationContext<'_>,
+        issuer: &Issuer,
+    ) -> Result<messages::Issuer, Error> {
         let (body, fetched) =
-            (sight.issuer_body(issuer)?, view::keys_fetched(sight, &issuer.name)?);
+            (authz.issuer_body(issuer)?, view::jwks_fetch_status(authz, &issuer.name)?);
         Ok(show(issuer, &body, fetched, self.reviews.last_failure(issuer)))
     }
 
@@ -184,6 +192,9 @@ impl Access {
     }
 }
 
-fn expected(sight: &Sight<'_>, name: &Name) -> Result<Option<Revision>, Error> {
-    Ok(sight.request().precondition.expected(view::issuer(sight, name)?.map(|it| it.revision)))
+fn expected_revision(
+    authz: &AuthorizationContext<'_>,
+    name: &Name,
+) -> Result<Option<Revision>, Error> {
+    Ok(authz.request().precondition.expected(view::issuer(authz, name)?.map(|it| it.revision)))
 }

@@ -8,8 +8,10 @@
 
 #![forbid(unsafe_code)]
 
+mod analysis;
 mod background;
 mod bindings;
+mod credentials;
 mod escalation;
 mod issuers;
 pub mod messages;
@@ -20,7 +22,7 @@ mod render;
 mod service;
 mod validate;
 
-pub use credentials::login::Shown;
-pub use credentials::recovery::Recovery;
+pub use credentials::login::LoginRequest;
+pub use credentials::recovery::RecoveryParameters;
 pub use metrics::METRICS;
-pub use service::{Access, Kubernetes, Listed, Options};
+pub use service::{AccessOptions, AccessService, KubernetesApi, ListPage};

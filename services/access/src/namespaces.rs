@@ -3,25 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    Counts, CreateNamespace, DeleteNamespace, FreezeNamespace, NamespaceRecord, NamespaceState,
-    Quotas, Records, UpdateNamespace, view,
+    CreateNamespace, DeleteNamespace, FreezeNamespace, NamespaceRecord, NamespaceState, Quotas,
+    Records, ResourceCounts, UpdateNamespace, view,
 };
 use model_types::{Namespace, Revision, Right, Scope};
-use pipeline::{Changed, EntityKind, Error, Invocation, Page, Seen, Sight};
+use pipeline::{
+    AuthorizationContext, ChangeResponse, EntityKind, Error, Page, ReadResponse, RequestContext,
+};
 use values::Patch;
 
 use crate::messages;
-use crate::service::{Access, Listed, begun, paged};
+use crate::service::{AccessService, ListPage, paginate, require_access_control};
 use crate::validate;
 use crate::{bindings, render};
 
-impl Access {
+impl AccessService {
     pub async fn create_namespace(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         new: &messages::CreateNamespace,
-    ) -> Result<Changed<messages::Namespace>, Error> {
-        let decide = |_: &Sight<'_>| {
+    ) -> Result<ChangeResponse<messages::Namespace>, Error> {
+        let decide = |_: &AuthorizationContext<'_>| {
             let messages::Quotas {
                 keys,
                 versions_per_key,
@@ -51,48 +53,48 @@ impl Access {
                 },
             })
         };
-        self.changed_namespace(self.change(invocation, decide).await?)
+        self.render_changed_namespace(self.change(request, decide).await?)
     }
 
-    pub async fn namespace(
+    pub async fn show_namespace(
         &self,
-        invocation: &mut Invocation,
-    ) -> Result<Seen<messages::Namespace>, Error> {
-        self.read(invocation, |sight| show(sight, named(sight)?)).await
+        request: &mut RequestContext,
+    ) -> Result<ReadResponse<messages::Namespace>, Error> {
+        self.read(request, |authz| show(authz, find_namespace(authz)?)).await
     }
 
     /// Lists all namespaces if the caller has cluster-wide permission. Other callers see at most
     /// their own namespace and those in which they have a role.
-    pub async fn namespaces(
+    pub async fn list_namespaces(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         page: &Page,
-    ) -> Result<Listed<messages::Namespace>, Error> {
-        let look = |sight: &Sight<'_>| {
+    ) -> Result<ListPage<messages::Namespace>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
             let after = page.after.as_deref();
-            let found = if sight.may(Right::ListNamespaces, &Scope::Cluster)? {
-                begun(sight)?;
-                view::namespaces(sight, after, page.size + 1)?
+            let found = if authz.is_allowed(Right::ListNamespaces, &Scope::Cluster)? {
+                require_access_control(authz)?;
+                view::namespaces(authz, after, page.size + 1)?
             } else {
-                let mut own = own_namespaces(sight)?;
+                let mut own = own_namespaces(authz)?;
                 own.retain(|it| Some(it.name.as_str()) > after);
                 own
             };
-            let (mut found, next) = paged(found, page, |it| it.name.to_string());
+            let (mut found, next) = paginate(found, page, |it| it.name.to_string());
             found.retain(|it| it.state != NamespaceState::Deleted);
-            Ok((found.into_iter().map(|it| show(sight, it)).collect::<Result<_, _>>()?, next))
+            Ok((found.into_iter().map(|it| show(authz, it)).collect::<Result<_, _>>()?, next))
         };
-        self.system.ensure_access_control(invocation.deadline).await?;
-        self.requests.read_authenticated(invocation, look).await
+        self.system.ensure_access_control(request.deadline).await?;
+        self.requests.read_authenticated(request, read).await
     }
 
     pub async fn update_namespace(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         patch: &messages::UpdateNamespace,
-    ) -> Result<Changed<messages::Namespace>, Error> {
-        let decide = |sight: &Sight<'_>| {
-            let NamespaceRecord { name, labels, quotas, revision, .. } = named(sight)?;
+    ) -> Result<ChangeResponse<messages::Namespace>, Error> {
+        let decide = |authz: &AuthorizationContext<'_>| {
+            let NamespaceRecord { name, labels, quotas, revision, .. } = find_namespace(authz)?;
             let labels = match &patch.labels {
                 Patch::Keep => labels,
                 Patch::Clear => BTreeMap::new(),
@@ -101,80 +103,85 @@ impl Access {
                     patch.iter().map(|(name, value)| (name, value.as_ref())),
                 )?,
             };
-            let wanted = patched(quotas, &patch.quotas);
+            let wanted = patch_quotas(quotas, &patch.quotas);
             // Changing quotas requires cluster-wide permission, so that a tenant cannot raise its
             // own limits.
             if wanted != quotas {
-                sight.permit(Right::UpdateNamespace, &Scope::Cluster, sight.context())?;
+                authz.require(Right::UpdateNamespace, &Scope::Cluster, authz.policy_context())?;
             }
-            let expected = sight.request().precondition.expected(Some(revision));
+            let expected = authz.request().precondition.expected(Some(revision));
             Ok(UpdateNamespace { name, labels, quotas: wanted, expected })
         };
-        self.changed_namespace(self.change_rules(invocation, decide).await?)
+        self.render_changed_namespace(self.change_rules(request, decide).await?)
     }
 
     /// Freezes the request's namespace, or unfreezes it if `is_frozen` is false.
     pub async fn freeze_namespace(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         is_frozen: bool,
-    ) -> Result<Changed<messages::Namespace>, Error> {
-        let name = invocation.namespace.clone();
-        let decide =
-            |sight: &Sight<'_>| Ok(FreezeNamespace { name, is_frozen, expected: expected(sight)? });
-        self.changed_namespace(self.change_rules(invocation, decide).await?)
+    ) -> Result<ChangeResponse<messages::Namespace>, Error> {
+        let name = request.namespace.clone();
+        let decide = |authz: &AuthorizationContext<'_>| {
+            Ok(FreezeNamespace { name, is_frozen, expected: expected_revision(authz)? })
+        };
+        self.render_changed_namespace(self.change_rules(request, decide).await?)
     }
 
     pub async fn delete_namespace(
         &self,
-        invocation: &mut Invocation,
-    ) -> Result<Changed<()>, Error> {
-        let name = invocation.namespace.clone();
-        let decide = |sight: &Sight<'_>| Ok(DeleteNamespace { name, expected: expected(sight)? });
-        self.change_rules(invocation, decide).await
+        request: &mut RequestContext,
+    ) -> Result<ChangeResponse<()>, Error> {
+        let name = request.namespace.clone();
+        let decide = |authz: &AuthorizationContext<'_>| {
+            Ok(DeleteNamespace { name, expected: expected_revision(authz)? })
+        };
+        self.change_rules(request, decide).await
     }
 
-    fn changed_namespace(
+    fn render_changed_namespace(
         &self,
-        done: Changed<NamespaceRecord>,
-    ) -> Result<Changed<messages::Namespace>, Error> {
+        done: ChangeResponse<NamespaceRecord>,
+    ) -> Result<ChangeResponse<messages::Namespace>, Error> {
         done.try_map(|record| self.local.read(|view| show(view, record)))
     }
 }
 
 /// Returns the namespaces that the caller belongs to and may view. Denies the request if there are
 /// none.
-fn own_namespaces(sight: &Sight<'_>) -> Result<Vec<NamespaceRecord>, Error> {
-    let bound = bindings::of_caller(sight, sight.caller())?;
-    let home = sight.caller().details().map(|it| it.namespace.clone()).unwrap_or_default();
+fn own_namespaces(authz: &AuthorizationContext<'_>) -> Result<Vec<NamespaceRecord>, Error> {
+    let bound = bindings::caller_bindings(authz, authz.caller())?;
+    let home = authz.caller().details().map(|it| it.namespace.clone()).unwrap_or_default();
     let names: BTreeSet<_> =
         bound.iter().filter_map(|it| it.scope.namespace().cloned()).chain([home]).collect();
     let mut own = Vec::new();
     for name in names {
         let scope = Scope::Namespace(name.clone());
-        if sight.may(Right::ShowNamespace, &scope)? || sight.may(Right::ListNamespaces, &scope)? {
-            own.extend(view::namespace(sight, &name)?);
+        if authz.is_allowed(Right::ShowNamespace, &scope)?
+            || authz.is_allowed(Right::ListNamespaces, &scope)?
+        {
+            own.extend(view::namespace(authz, &name)?);
         }
     }
     if own.is_empty() {
-        sight.permit(Right::ListNamespaces, &Scope::Cluster, sight.context())?;
+        authz.require(Right::ListNamespaces, &Scope::Cluster, authz.policy_context())?;
     }
     Ok(own)
 }
 
-fn named(sight: &Sight<'_>) -> Result<NamespaceRecord, Error> {
-    let namespace = &sight.request().namespace;
-    view::namespace(sight, namespace)?.ok_or_else(|| {
+fn find_namespace(authz: &AuthorizationContext<'_>) -> Result<NamespaceRecord, Error> {
+    let namespace = &authz.request().namespace;
+    view::namespace(authz, namespace)?.ok_or_else(|| {
         Error::not_found(EntityKind::Namespace, format!("the namespace {namespace}"))
     })
 }
 
-fn expected(sight: &Sight<'_>) -> Result<Option<Revision>, Error> {
-    let revision = view::namespace(sight, &sight.request().namespace)?.map(|it| it.revision);
-    Ok(sight.request().precondition.expected(revision))
+fn expected_revision(authz: &AuthorizationContext<'_>) -> Result<Option<Revision>, Error> {
+    let revision = view::namespace(authz, &authz.request().namespace)?.map(|it| it.revision);
+    Ok(authz.request().precondition.expected(revision))
 }
 
-fn patched(quotas: Quotas, patch: &Patch<messages::QuotasPatch>) -> Quotas {
+fn patch_quotas(quotas: Quotas, patch: &Patch<messages::QuotasPatch>) -> Quotas {
     match patch {
         Patch::Keep => quotas,
         Patch::Clear => Quotas::default(),
@@ -194,7 +201,7 @@ fn patched(quotas: Quotas, patch: &Patch<messages::QuotasPatch>) -> Quotas {
 fn show(records: &impl Records, record: NamespaceRecord) -> Result<messages::Namespace, Error> {
     let counts = view::counts(records, &Scope::Namespace(record.name.clone()))?;
     let counts = {
-        let Counts { keys, tokens, machines, policies, bindings, .. } = counts;
+        let ResourceCounts { keys, tokens, machines, policies, bindings, .. } = counts;
         messages::NamespaceCounts { keys, tokens, machines, policies, bindings }
     };
     let Quotas {

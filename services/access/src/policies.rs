@@ -2,32 +2,35 @@
 
 mod references;
 
-use model::{Broken, DeletePolicy, PutPolicy, view};
+use model::{DeletePolicy, PutPolicy, StateReadError, view};
 use model_types::limits::POLICY_DESCRIPTION_MAX;
 use model_types::text::is_plain;
 use model_types::{Name, Scope};
-use pipeline::{ChangeAccess, Changed, EntityKind, Error, Invocation, Page, Seen, Sight};
-use policy::{Effect, Fault, LintReport, Policy, Reference};
+use pipeline::{
+    AuthorizationContext, ChangeAccess, ChangeResponse, EntityKind, Error, Page, ReadResponse,
+    RequestContext,
+};
+use policy::{Effect, LintReport, Policy, PolicyDiagnostic, Reference};
 
 use self::references::ReferenceChecker;
-use crate::escalation::Ceiling;
+use crate::escalation::EscalationCheck;
 use crate::messages;
-use crate::service::{Access, Listed, paged};
+use crate::service::{AccessService, ListPage, paginate};
 use crate::validate::invalid;
 
 const WARNINGS_MAX: usize = 32;
 
-impl Access {
+impl AccessService {
     /// Creates or replaces a policy, and returns whether it is new.
     pub async fn put_policy(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         id: &Name,
         messages::PutPolicy { text, description }: &messages::PutPolicy,
-    ) -> Result<Changed<(messages::Policy, bool)>, Error> {
+    ) -> Result<ChangeResponse<(messages::Policy, bool)>, Error> {
         // Validation takes milliseconds, so authorize the caller first, and validate before taking
         // any lock.
-        self.requests.decide::<ChangeAccess, _>(invocation, check_key).await?.0.spend();
+        self.requests.decide::<ChangeAccess, _>(request, check_key_exists).await?.0.spend();
         if *id == "schema" {
             return Err(invalid(
                 "a policy's id must not be `schema`, because that path serves the policy schema",
@@ -41,48 +44,47 @@ impl Access {
                 ),
             ));
         }
-        let policy = validated(invocation.scope(), id.clone(), text.clone()).await?;
+        let policy = validate_policy(request.scope(), id.clone(), text.clone()).await?;
         let warnings = self.policy_warnings(policy.scope(), id, text).await?;
-        let decide = |sight: &Sight<'_>| {
-            check_format(sight, &policy)?;
-            Ceiling::of(sight)?.check_policy(&policy)?;
-            let revision = view::policy(sight, policy.scope(), id)?.map(|it| it.revision);
+        let decide = |authz: &AuthorizationContext<'_>| {
+            check_format(authz, &policy)?;
+            EscalationCheck::new(authz)?.check_policy(&policy)?;
+            let revision = view::policy(authz, policy.scope(), id)?.map(|it| it.revision);
             Ok(PutPolicy {
                 scope: policy.scope().clone(),
                 id: id.clone(),
                 text: text.clone(),
                 description: description.clone(),
                 only_forbids: policy.statements().iter().all(|it| it.effect() == Effect::Forbid),
-                singles_out: policy.statements().iter().any(policy::Statement::singles_out),
-                expected: sight.request().precondition.expected(revision),
+                singles_out: policy.statements().iter().any(policy::Statement::is_targeted_forbid),
+                expected: authz.request().precondition.expected(revision),
             })
         };
-        Ok(self.change_rules(invocation, decide).await?.map(|put| {
+        Ok(self.change_rules(request, decide).await?.map(|put| {
             let (text, description) = (text.clone(), description.clone());
             let stored = model::Policy { revision: put.revision, text, description };
             (messages::Policy { warnings, ..show(policy.scope(), id, stored) }, put.is_new)
         }))
     }
 
-    pub async fn policy(
+    pub async fn show_policy(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         id: &Name,
-    ) -> Result<Seen<messages::Policy>, Error> {
-        let look = |sight: &Sight<'_>| {
-            check_key(sight)?;
-            let stored = view::policy(sight, &sight.site().scope, id)?;
-            Ok(show_in(
-                sight,
+    ) -> Result<ReadResponse<messages::Policy>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            check_key_exists(authz)?;
+            let stored = view::policy(authz, &authz.resource().scope, id)?;
+            Ok(show_with_readability(
+                authz,
                 id,
                 stored.ok_or_else(|| {
                     Error::not_found(EntityKind::Policy, format!("the policy {id}"))
                 })?,
             ))
         };
-        let mut seen = self.read(invocation, look).await?;
-        seen.value.warnings =
-            self.policy_warnings(&invocation.scope(), id, &seen.value.text).await?;
+        let mut seen = self.read(request, read).await?;
+        seen.value.warnings = self.policy_warnings(&request.scope(), id, &seen.value.text).await?;
         Ok(seen)
     }
 
@@ -106,61 +108,70 @@ impl Access {
         self.local.read(|view| {
             let checker = ReferenceChecker::new(view, scope)?;
             for Reference { offset, referent } in &references {
-                warnings.extend(checker.warning(referent)?.map(|it| Fault::new(*offset, it)));
+                warnings.extend(
+                    checker.warning(referent)?.map(|it| PolicyDiagnostic::new(*offset, it)),
+                );
             }
-            Ok::<_, Broken>(())
+            Ok::<_, StateReadError>(())
         })?;
         warnings.sort();
         warnings.dedup();
         let warnings = warnings.into_iter().take(WARNINGS_MAX);
         Ok(warnings
-            .map(|Fault { offset, message }| messages::PolicyError { offset, message })
+            .map(|PolicyDiagnostic { offset, message }| messages::PolicyError { offset, message })
             .collect())
     }
 
-    pub async fn policies(
+    pub async fn list_policies(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         page: &Page,
-    ) -> Result<Listed<messages::Policy>, Error> {
-        let look = |sight: &Sight<'_>| {
-            check_key(sight)?;
-            let found =
-                view::policies(sight, &sight.site().scope, page.after.as_deref(), page.size + 1)?;
-            let found = found.into_iter().map(|(id, stored)| show_in(sight, &id, stored)).collect();
-            Ok(paged(found, page, |it: &messages::Policy| it.id.clone()))
+    ) -> Result<ListPage<messages::Policy>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            check_key_exists(authz)?;
+            let found = view::policies(
+                authz,
+                &authz.resource().scope,
+                page.after.as_deref(),
+                page.size + 1,
+            )?;
+            let found = found
+                .into_iter()
+                .map(|(id, stored)| show_with_readability(authz, &id, stored))
+                .collect();
+            Ok(paginate(found, page, |it: &messages::Policy| it.id.clone()))
         };
-        self.read(invocation, look).await
+        self.read(request, read).await
     }
 
     pub async fn delete_policy(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         id: &Name,
-    ) -> Result<Changed<()>, Error> {
-        let decide = |sight: &Sight<'_>| {
-            check_key(sight)?;
-            let scope = sight.request().scope();
-            let revision = view::policy(sight, &scope, id)?.map(|it| it.revision);
+    ) -> Result<ChangeResponse<()>, Error> {
+        let decide = |authz: &AuthorizationContext<'_>| {
+            check_key_exists(authz)?;
+            let scope = authz.request().scope();
+            let revision = view::policy(authz, &scope, id)?.map(|it| it.revision);
             Ok(DeletePolicy {
                 scope,
                 id: id.clone(),
-                expected: sight.request().precondition.expected(revision),
+                expected: authz.request().precondition.expected(revision),
             })
         };
-        self.change_rules(invocation, decide).await
+        self.change_rules(request, decide).await
     }
 
     pub async fn policy_schema(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
     ) -> Result<messages::PolicySchema, Error> {
-        self.authenticate(invocation).await?;
+        self.authenticate(request).await?;
         Ok(messages::PolicySchema { schema: policy::SCHEMA.into(), roles: policy::ROLES.into() })
     }
 }
 
-pub(crate) async fn validated(scope: Scope, id: Name, text: String) -> Result<Policy, Error> {
+pub(crate) async fn validate_policy(scope: Scope, id: Name, text: String) -> Result<Policy, Error> {
     let validating = tokio::task::spawn_blocking(move || {
         policy::check(&scope, &text).map(|()| Policy::parse(scope, id, &text)).map_err(|faults| {
             Error::InvalidPolicy(faults.into_iter().map(|it| (it.offset, it.message)).collect())
@@ -169,9 +180,9 @@ pub(crate) async fn validated(scope: Scope, id: Name, text: String) -> Result<Po
     validating.await.map_err(|error| Error::Internal(error.to_string()))?
 }
 
-fn check_format(sight: &Sight<'_>, policy: &Policy) -> Result<(), Error> {
+fn check_format(authz: &AuthorizationContext<'_>, policy: &Policy) -> Result<(), Error> {
     let Some(needed) = policy.required_format() else { return Ok(()) };
-    let current = pipeline::state_format(sight)?;
+    let current = pipeline::state_format(authz)?;
     if current >= needed {
         return Ok(());
     }
@@ -185,8 +196,8 @@ fn check_format(sight: &Sight<'_>, policy: &Policy) -> Result<(), Error> {
 }
 
 /// Fails with "not found" if the request targets a key that does not exist.
-pub(crate) fn check_key(sight: &Sight<'_>) -> Result<(), Error> {
-    match (&sight.site().scope, &sight.site().key) {
+pub(crate) fn check_key_exists(authz: &AuthorizationContext<'_>) -> Result<(), Error> {
+    match (&authz.resource().scope, &authz.resource().key) {
         (Scope::Key(_, name), None) => {
             Err(Error::not_found(EntityKind::Key, format!("the key {name}")))
         }
@@ -194,10 +205,16 @@ pub(crate) fn check_key(sight: &Sight<'_>) -> Result<(), Error> {
     }
 }
 
-fn show_in(sight: &Sight<'_>, id: &Name, stored: model::Policy) -> messages::Policy {
-    let scope = &sight.site().scope;
-    let is_unreadable =
-        sight.site().policies().any(|it| (it.scope(), it.id()) == (scope, id) && !it.is_readable());
+fn show_with_readability(
+    authz: &AuthorizationContext<'_>,
+    id: &Name,
+    stored: model::Policy,
+) -> messages::Policy {
+    let scope = &authz.resource().scope;
+    let is_unreadable = authz
+        .resource()
+        .policies()
+        .any(|it| (it.scope(), it.id()) == (scope, id) && !it.is_readable());
     messages::Policy { is_unreadable, ..show(scope, id, stored) }
 }
 

@@ -13,9 +13,9 @@ pub(crate) fn networks(networks: &[Network]) -> Vec<String> {
     networks.iter().map(Network::to_string).collect()
 }
 
-pub(crate) fn groups(of: &Principal, groups: &[String]) -> Vec<String> {
+pub(crate) fn groups(principal: &Principal, groups: &[String]) -> Vec<String> {
     let issued = |issuer| groups.iter().map(move |group| format!("group:{issuer}/{group}"));
-    of.issuer().into_iter().flat_map(issued).collect()
+    principal.issuer().into_iter().flat_map(issued).collect()
 }
 
 pub(crate) fn binding(binding: &Binding) -> messages::Binding {

@@ -5,28 +5,28 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use model::{Asks, Change, ReceiptOf, Reject, view};
+use model::{Change, ReceiptOf, Reject, TypedChange, view};
 use model_types::Name;
-use outbound::{Hosts, Proxy};
+use outbound::{AllowedHosts, Proxy};
 use pipeline::{
-    CallerRequests, ChangeAccess, Changed, Error, Invocation, LocalState, Page, Permits,
-    ReadAccess, Seen, Sight, SystemChanges,
+    AuthorizationContext, CallerRequests, ChangeAccess, ChangeResponse, Error, LocalState, Page,
+    Permits, ReadAccess, ReadResponse, RequestContext, SystemChanges,
 };
 use tokio::sync::Mutex;
 use tokio::time::Instant;
-use trust::Pinned;
+use trust::TrustRoot;
 
-use crate::issuers::review_limiter::Reviews;
+use crate::issuers::review_limiter::ReviewLimiter;
 
 /// One page of a list, and the cursor for the next page.
-pub type Listed<T> = Seen<(Vec<T>, Option<String>)>;
+pub type ListPage<T> = ReadResponse<(Vec<T>, Option<String>)>;
 
 /// This node's configuration for contacting issuers.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Options {
+pub struct AccessOptions {
     /// The hosts from which issuers' keys may be fetched.
-    pub hosts: Hosts,
-    pub kubernetes: Option<Kubernetes>,
+    pub hosts: AllowedHosts,
+    pub kubernetes: Option<KubernetesApi>,
     /// Maps the URL of a remote Kubernetes API server to a file with a token that may create
     /// `TokenReview`s there.
     pub reviewers: BTreeMap<String, PathBuf>,
@@ -36,7 +36,7 @@ pub struct Options {
 /// The API server of the Kubernetes cluster that this node runs in. The node's service account
 /// token is only ever sent there.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Kubernetes {
+pub struct KubernetesApi {
     pub url: String,
     pub token_file: PathBuf,
     pub ca_file: Option<PathBuf>,
@@ -44,38 +44,38 @@ pub struct Kubernetes {
 
 /// Manages credentials, role bindings, policies and namespaces. Clones share the same state.
 #[derive(Clone)]
-pub struct Access {
+pub struct AccessService {
     pub(crate) local: LocalState,
     pub(crate) requests: CallerRequests,
     pub(crate) system: SystemChanges,
-    pub(crate) options: Arc<Options>,
-    pub(crate) operators: Arc<dyn Fn() -> Pinned + Send + Sync>,
+    pub(crate) options: Arc<AccessOptions>,
+    pub(crate) operators: Arc<dyn Fn() -> TrustRoot + Send + Sync>,
     /// One lock per issuer, held from fetching its keys until they are committed, so that older
     /// keys cannot overwrite newer ones.
-    pub(crate) fetches: Arc<std::sync::Mutex<BTreeMap<Name, Arc<Mutex<Fetches>>>>>,
-    pub(crate) reviews: Arc<Reviews>,
+    pub(crate) fetches: Arc<std::sync::Mutex<BTreeMap<Name, Arc<Mutex<FetchTimes>>>>>,
+    pub(crate) reviews: Arc<ReviewLimiter>,
 }
 
 /// When this node last fetched the keys of an issuer.
 #[derive(Debug, Default)]
-pub(crate) struct Fetches {
-    pub(crate) when_due: Option<Instant>,
+pub(crate) struct FetchTimes {
+    pub(crate) scheduled: Option<Instant>,
     pub(crate) for_unknown_key: Option<Instant>,
 }
 
-impl fmt::Debug for Access {
+impl fmt::Debug for AccessService {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("AccessService").field("options", &self.options).finish_non_exhaustive()
     }
 }
 
-impl Access {
+impl AccessService {
     pub fn new(
         local: LocalState,
         requests: CallerRequests,
         system: SystemChanges,
-        options: Options,
-        operators: Arc<dyn Fn() -> Pinned + Send + Sync>,
+        options: AccessOptions,
+        operators: Arc<dyn Fn() -> TrustRoot + Send + Sync>,
     ) -> Self {
         let reviews = Arc::default();
         Self {
@@ -93,12 +93,14 @@ impl Access {
     /// access control.
     pub(crate) async fn read<T>(
         &self,
-        invocation: &mut Invocation,
-        look: impl FnOnce(&Sight<'_>) -> Result<T, Error>,
-    ) -> Result<Seen<T>, Error> {
-        self.system.ensure_access_control(invocation.deadline).await?;
+        request: &mut RequestContext,
+        read: impl FnOnce(&AuthorizationContext<'_>) -> Result<T, Error>,
+    ) -> Result<ReadResponse<T>, Error> {
+        self.system.ensure_access_control(request.deadline).await?;
         self.requests
-            .read::<ReadAccess, T>(invocation, |sight| begun(sight).and_then(|()| look(sight)))
+            .read::<ReadAccess, T>(request, |authz| {
+                require_access_control(authz).and_then(|()| read(authz))
+            })
             .await
     }
 
@@ -106,48 +108,50 @@ impl Access {
     /// anything that `decide` read has changed.
     pub(crate) async fn change<C>(
         &self,
-        invocation: &mut Invocation,
-        decide: impl FnOnce(&Sight<'_>) -> Result<C, Error>,
-    ) -> Result<Changed<C::Receipt>, Error>
+        request: &mut RequestContext,
+        decide: impl FnOnce(&AuthorizationContext<'_>) -> Result<C, Error>,
+    ) -> Result<ChangeResponse<C::Receipt>, Error>
     where
-        C: Asks<Receipt: ReceiptOf> + Into<Change>,
+        C: TypedChange<Receipt: ReceiptOf> + Into<Change>,
         ChangeAccess: Permits<C::Group>,
     {
-        self.system.ensure_access_control(invocation.deadline).await?;
-        let look = |sight: &Sight<'_>| begun(sight).and_then(|()| decide(sight));
-        let (permit, seen) = self.requests.decide::<ChangeAccess, C>(invocation, look).await?;
-        self.requests.commit(invocation, permit, seen.value).await
+        self.system.ensure_access_control(request.deadline).await?;
+        let read = |authz: &AuthorizationContext<'_>| {
+            require_access_control(authz).and_then(|()| decide(authz))
+        };
+        let (permit, seen) = self.requests.decide::<ChangeAccess, C>(request, read).await?;
+        self.requests.commit(request, permit, seen.value).await
     }
 
     /// Like [`Self::change`], but holds a lock, because changing access rules invalidates
     /// concurrent authorization decisions.
     pub(crate) async fn change_rules<C>(
         &self,
-        invocation: &mut Invocation,
-        decide: impl FnOnce(&Sight<'_>) -> Result<C, Error>,
-    ) -> Result<Changed<C::Receipt>, Error>
+        request: &mut RequestContext,
+        decide: impl FnOnce(&AuthorizationContext<'_>) -> Result<C, Error>,
+    ) -> Result<ChangeResponse<C::Receipt>, Error>
     where
-        C: Asks<Receipt: ReceiptOf> + Into<Change>,
+        C: TypedChange<Receipt: ReceiptOf> + Into<Change>,
         ChangeAccess: Permits<C::Group>,
     {
-        let _lock = self.requests.lock_rules(invocation).await?;
-        self.change(invocation, decide).await
+        let _lock = self.requests.lock_rules(request).await?;
+        self.change(request, decide).await
     }
 }
 
-pub(crate) fn begun(sight: &Sight<'_>) -> Result<(), Error> {
-    Ok(view::access(sight)?.map(drop).ok_or_else(Reject::no_access)?)
+pub(crate) fn require_access_control(authz: &AuthorizationContext<'_>) -> Result<(), Error> {
+    Ok(view::access(authz)?.map(drop).ok_or_else(Reject::access_control_unavailable)?)
 }
 
 /// Truncates the results to one page. Returns a cursor for the next page if there were more
 /// results.
-pub(crate) fn paged<T>(
+pub(crate) fn paginate<T>(
     mut found: Vec<T>,
     page: &Page,
-    place: impl Fn(&T) -> String,
+    cursor: impl Fn(&T) -> String,
 ) -> (Vec<T>, Option<String>) {
     let has_more = found.len() > page.size;
     found.truncate(page.size);
-    let next = found.last().filter(|_| has_more).map(place);
+    let next = found.last().filter(|_| has_more).map(cursor);
     (found, next)
 }

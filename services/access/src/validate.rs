@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use model::{Holder, Principal, view};
+use model::{Principal, RoleHolder, view};
 use model_types::limits::SOURCES_MAX;
 use model_types::{Label, Name, Network, Span};
-use pipeline::{Error, Sight};
+use pipeline::{AuthorizationContext, Error};
 
 pub(crate) fn invalid(why: impl Into<String>) -> Error {
     Error::Invalid(why.into().into())
@@ -15,8 +15,8 @@ pub(crate) fn name(field: &str, text: &str) -> Result<Name, Error> {
     Name::new(text).map_err(|why| Error::invalid_field(field, format!("`{field}` {why}")))
 }
 
-pub(crate) fn sources(given: &[String]) -> Result<Vec<Network>, Error> {
-    if given.len() > SOURCES_MAX {
+pub(crate) fn sources(input: &[String]) -> Result<Vec<Network>, Error> {
+    if input.len() > SOURCES_MAX {
         return Err(Error::invalid_field(
             "source",
             format!("`source` must have at most {SOURCES_MAX} networks"),
@@ -25,23 +25,23 @@ pub(crate) fn sources(given: &[String]) -> Result<Vec<Network>, Error> {
     let parse = |(at, text): (usize, &String)| {
         text.parse().map_err(|why| Error::invalid_field("source", format!("`source[{at}]` {why}")))
     };
-    given.iter().enumerate().map(parse).collect()
+    input.iter().enumerate().map(parse).collect()
 }
 
 /// Validates an optional duration, which must be between one second and the given maximum.
 pub(crate) fn span(
     field: &str,
-    given: Option<values::Span>,
-    usual: Span,
-    most: Span,
+    input: Option<values::Span>,
+    default: Span,
+    max: Span,
 ) -> Result<Span, Error> {
-    let span = given.map_or(usual, |it| Span(it.0));
-    if (Span(1_000)..=most).contains(&span) {
+    let span = input.map_or(default, |it| Span(it.0));
+    if (Span(1_000)..=max).contains(&span) {
         return Ok(span);
     }
     Err(Error::invalid_field(
         field,
-        format!("`{field}` must be from 1s to {}", values::Span(most.0)),
+        format!("`{field}` must be from 1s to {}", values::Span(max.0)),
     ))
 }
 
@@ -64,8 +64,12 @@ pub(crate) fn labels<'t>(
 
 /// Parses a principal or group. A machine can also be specified by its name in the request's
 /// namespace.
-pub(crate) fn holder(sight: &Sight<'_>, field: &str, text: &str) -> Result<Holder, Error> {
-    if let Some(holder) = Holder::parse(text) {
+pub(crate) fn holder(
+    authz: &AuthorizationContext<'_>,
+    field: &str,
+    text: &str,
+) -> Result<RoleHolder, Error> {
+    if let Some(holder) = RoleHolder::parse(text) {
         return Ok(holder);
     }
     let Some(name) = text.strip_prefix("machine:").and_then(|name| Name::new(name).ok()) else {
@@ -77,21 +81,25 @@ pub(crate) fn holder(sight: &Sight<'_>, field: &str, text: &str) -> Result<Holde
             ),
         ));
     };
-    let namespace = sight.site().scope.namespace().cloned().unwrap_or_default();
-    let machine = view::machine_named(sight, &namespace, &name)?;
+    let namespace = authz.resource().scope.namespace().cloned().unwrap_or_default();
+    let machine = view::machine_named(authz, &namespace, &name)?;
     let missing = || {
         Error::invalid_field(
             field,
             format!("`{field}` names no machine of the namespace {namespace}"),
         )
     };
-    Ok(Holder::Principal(Principal::Machine(machine.ok_or_else(missing)?.id)))
+    Ok(RoleHolder::Principal(Principal::Machine(machine.ok_or_else(missing)?.id)))
 }
 
-pub(crate) fn principal(sight: &Sight<'_>, field: &str, text: &str) -> Result<Principal, Error> {
-    match holder(sight, field, text)? {
-        Holder::Principal(principal) => Ok(principal),
-        Holder::Group(..) => {
+pub(crate) fn principal(
+    authz: &AuthorizationContext<'_>,
+    field: &str,
+    text: &str,
+) -> Result<Principal, Error> {
+    match holder(authz, field, text)? {
+        RoleHolder::Principal(principal) => Ok(principal),
+        RoleHolder::Group(..) => {
             Err(Error::invalid_field(field, format!("`{field}` is a group, not a principal")))
         }
     }
@@ -99,21 +107,27 @@ pub(crate) fn principal(sight: &Sight<'_>, field: &str, text: &str) -> Result<Pr
 
 /// Rejects a subject whose token, machine or issuer does not exist, so that a typo does not appear
 /// to succeed.
-pub(crate) fn check_exists(sight: &Sight<'_>, field: &str, holder: &Holder) -> Result<(), Error> {
+pub(crate) fn check_exists(
+    authz: &AuthorizationContext<'_>,
+    field: &str,
+    holder: &RoleHolder,
+) -> Result<(), Error> {
     let (exists, what) = match holder {
-        Holder::Group(issuer, _)
-        | Holder::Principal(Principal::User(issuer, _) | Principal::Service(issuer, _)) => {
-            (view::issuer(sight, issuer)?.is_some(), "an issuer")
+        RoleHolder::Group(issuer, _)
+        | RoleHolder::Principal(Principal::User(issuer, _) | Principal::Service(issuer, _)) => {
+            (view::issuer(authz, issuer)?.is_some(), "an issuer")
         }
-        Holder::Principal(Principal::Token(id)) => {
+        RoleHolder::Principal(Principal::Token(id)) => {
             let is_session =
-                view::token_details(sight, *id)?.is_some_and(|it| it.session.is_some());
-            (view::token(sight, *id)?.is_some() && !is_session, "a token")
+                view::token_details(authz, *id)?.is_some_and(|it| it.session.is_some());
+            (view::token(authz, *id)?.is_some() && !is_session, "a token")
         }
-        Holder::Principal(Principal::Machine(id)) => {
-            (view::machine(sight, *id)?.is_some(), "a machine")
+        RoleHolder::Principal(Principal::Machine(id)) => {
+            (view::machine(authz, *id)?.is_some(), "a machine")
         }
-        Holder::Principal(Principal::Cluster | Principal::Recorded(_)) => (false, "a principal"),
+        RoleHolder::Principal(Principal::Cluster | Principal::Unrecognized(_)) => {
+            (false, "a principal")
+        }
     };
     if exists {
         Ok(())

@@ -7,149 +7,172 @@ use model::Tally;
 use model_types::NodeId;
 use pipeline::Error;
 use tokio::time::{Instant, sleep};
-use transport::{BoxFuture, Refusal};
+use transport::{BoxFuture, PeerRejection};
 
-use crate::checkpoints::Sealing;
-use crate::peer_protocol::{Message, Reply};
-use crate::request_counts::Unsent;
-use crate::retention::Watching;
-use crate::service::{Ledger, soon};
-use crate::sinks::Delivering;
-use crate::summary::Summary;
+use crate::checkpoints::CheckpointState;
+use crate::peer_protocol::{AuditPeerRequest, AuditPeerResponse};
+use crate::request_counts::PendingCounts;
+use crate::retention::RetentionState;
+use crate::service::{AuditService, commit_deadline};
+use crate::sinks::SinkPositions;
+use crate::summary::SegmentSummary;
 
-const OFTEN: Duration = Duration::from_millis(100);
-const SELDOM: Duration = Duration::from_secs(1);
+const FAST_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-type Warn = Box<dyn Fn(Option<&str>) + Send + Sync>;
+type WarningCallback = Box<dyn Fn(Option<&str>) + Send + Sync>;
 
-impl Ledger {
+impl AuditService {
     /// Runs the background tasks until the future is dropped. Calls `warn` every second with the
     /// current warning for operators, if any.
-    pub fn keep(self, warn: Warn) -> BoxFuture<'static, ()> {
+    pub fn run_background_tasks(self, warn: WarningCallback) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             while !(self.local.is_audited()
                 || (self.local.is_leader()
-                    && self.system.ensure_audit_log(soon()).await == Ok(true)))
+                    && self.system.ensure_audit_log(commit_deadline()).await == Ok(true)))
             {
-                sleep(OFTEN).await;
+                sleep(FAST_POLL_INTERVAL).await;
             }
             let tags = async {
-                while self.open_tag_key().await != Ok(true) {
-                    sleep(OFTEN).await;
+                while self.load_tag_key().await != Ok(true) {
+                    sleep(FAST_POLL_INTERVAL).await;
                 }
             };
             let checkpoints = async {
-                let mut sealing = Sealing::default();
+                let mut sealing = CheckpointState::default();
                 loop {
-                    rest(self.seal(&mut sealing).await, OFTEN).await;
+                    log_and_sleep(
+                        self.sign_checkpoint_if_due(&mut sealing).await,
+                        FAST_POLL_INTERVAL,
+                    )
+                    .await;
                 }
             };
             let cosignatures = async {
                 let mut last = Instant::now();
                 loop {
-                    rest(self.gather_cosignatures(&mut last).await, OFTEN).await;
+                    log_and_sleep(self.gather_cosignatures(&mut last).await, FAST_POLL_INTERVAL)
+                        .await;
                 }
             };
             let copies = async {
                 loop {
-                    sleep(if self.back_fill().await == Ok(false) { 2 * OFTEN } else { 2 * SELDOM })
-                        .await;
+                    sleep(if self.backfill().await == Ok(false) {
+                        2 * FAST_POLL_INTERVAL
+                    } else {
+                        2 * SLOW_POLL_INTERVAL
+                    })
+                    .await;
                 }
             };
-            let room = async {
-                let mut watching = Watching::default();
+            let retention = async {
+                let mut state = RetentionState::default();
                 loop {
-                    rest(self.watch_room(&mut watching).await.map(&warn), Duration::ZERO).await;
-                    rest(self.gather_reports().await, Duration::ZERO).await;
-                    rest(self.prune_due().await, SELDOM).await;
+                    log_and_sleep(
+                        self.check_disk_space(&mut state).await.map(&warn),
+                        Duration::ZERO,
+                    )
+                    .await;
+                    log_and_sleep(self.gather_reports().await, Duration::ZERO).await;
+                    log_and_sleep(self.prune_due().await, SLOW_POLL_INTERVAL).await;
                 }
             };
             let counts = async {
-                let mut unsent = Unsent::default();
+                let mut pending = PendingCounts::default();
                 loop {
-                    rest(self.send_counts(&mut unsent).await, SELDOM).await;
+                    log_and_sleep(self.send_counts(&mut pending).await, SLOW_POLL_INTERVAL).await;
                 }
             };
-            let delivering = Delivering::default();
+            let sink_positions = SinkPositions::default();
             let positions = async {
                 loop {
-                    rest(self.save_positions(&delivering).await, SELDOM).await;
+                    log_and_sleep(self.save_positions(&sink_positions).await, SLOW_POLL_INTERVAL)
+                        .await;
                 }
             };
-            let outside = async {
-                tokio::join!(self.keep_sinks(&delivering), positions, self.keep_witnesses())
+            let deliveries = async {
+                tokio::join!(self.run_sinks(&sink_positions), positions, self.run_witnesses())
             };
             tokio::join!(
                 tags,
                 checkpoints,
                 cosignatures,
                 copies,
-                room,
+                retention,
                 counts,
-                self.summarise(),
-                outside
+                self.build_summaries(),
+                deliveries
             );
         })
     }
 
     /// Builds segment search indexes in the background. It stays close to the end of the log,
     /// because leaves that are still in memory need not be read from disk and verified.
-    async fn summarise(&self) {
+    async fn build_summaries(&self) {
         let mut next = 0;
         loop {
             let shared = Arc::clone(&self.shared);
             let made = self.with_files(move |files| {
-                let (kept, segment) =
-                    (files.kept(), files.segment_of(next.max(files.kept().start)));
+                let (kept, segment) = (
+                    files.retained_range(),
+                    files.segment_of(next.max(files.retained_range().start)),
+                );
                 let end = Some(segment.end.min(kept.end)).filter(|end| *end > next);
                 // Ignore errors: if a segment has missing leaves, the first search that needs its
                 // index builds it.
-                Ok(end.inspect(|end| drop(Summary::of(files, end - 1, &shared.newest))))
+                Ok(end.inspect(|end| {
+                    drop(SegmentSummary::load(files, end - 1, &shared.newest_summary))
+                }))
             });
             let made = made.await.ok().flatten();
             next = made.unwrap_or(next);
-            sleep(if made.is_some() { OFTEN } else { SELDOM }).await;
+            sleep(if made.is_some() { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL }).await;
         }
     }
 
     /// Handles an audit request from another member. `request` is the message without its prefix
     /// byte.
-    pub fn answer<'a>(
+    pub fn handle_peer_request<'a>(
         &'a self,
         from: NodeId,
         request: &'a [u8],
-    ) -> BoxFuture<'a, Result<Vec<u8>, Refusal>> {
+    ) -> BoxFuture<'a, Result<Vec<u8>, PeerRejection>> {
         Box::pin(async move {
-            let reply =
-                match trust::decode(request).map_err(|why| Refusal::Invalid(why.to_string()))? {
-                    Message::Report => self.report().await.map(Reply::Report),
-                    Message::Leaves(range) => self.part(range).await,
-                    Message::Cosign { index } if self.local.leader() == Some(from) => {
-                        self.cosign(index).await
-                    }
-                    Message::Cosign { .. } => Err(Error::Forbidden),
-                    Message::Hurry { cosigned } => {
-                        self.hurry(cosigned);
-                        Ok(Reply::Done)
-                    }
-                    Message::Tally(tally) => {
-                        self.tally(Tally { node: from, ..tally }).await.map(|()| Reply::Done)
-                    }
-                    Message::Written(moves) => {
-                        self.save_written(from, moves).await.map(|()| Reply::Done)
-                    }
-                    Message::HurryWitnesses => self.hurry_witnesses().map(|()| Reply::Done),
-                };
+            let reply = match trust::decode(request)
+                .map_err(|why| PeerRejection::Invalid(why.to_string()))?
+            {
+                AuditPeerRequest::Report => self.report().await.map(AuditPeerResponse::Report),
+                AuditPeerRequest::Leaves(range) => self.serve_leaves(range).await,
+                AuditPeerRequest::Cosign { index } if self.local.leader() == Some(from) => {
+                    self.cosign(index).await
+                }
+                AuditPeerRequest::Cosign { .. } => Err(Error::Forbidden),
+                AuditPeerRequest::Hurry { cosigned } => {
+                    self.request_checkpoint(cosigned);
+                    Ok(AuditPeerResponse::Done)
+                }
+                AuditPeerRequest::Tally(tally) => self
+                    .commit_counts(Tally { node: from, ..tally })
+                    .await
+                    .map(|()| AuditPeerResponse::Done),
+                AuditPeerRequest::Written(moves) => self
+                    .save_reported_positions(from, moves)
+                    .await
+                    .map(|()| AuditPeerResponse::Done),
+                AuditPeerRequest::HurryWitnesses => {
+                    self.request_witness_update().map(|()| AuditPeerResponse::Done)
+                }
+            };
             reply
                 .map(|reply| trust::encode(&reply))
-                .map_err(|why| Refusal::Unavailable(why.to_string()))
+                .map_err(|why| PeerRejection::Unavailable(why.to_string()))
         })
     }
 }
 
 /// Logs a failed step and then sleeps. Debug level is enough, because persistent failures appear in
 /// the audit status.
-async fn rest(step: Result<(), Error>, pause: Duration) {
+async fn log_and_sleep(step: Result<(), Error>, pause: Duration) {
     if let Err(error) = step {
         tracing::debug!(%error, "an audit background task failed and will be retried");
     }

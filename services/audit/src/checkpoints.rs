@@ -11,26 +11,29 @@ use model::{AuditLog, Cosign, SealHead, view};
 use model_types::NodeId;
 use pipeline::Error;
 use tokio::time::Instant;
-use trust::Statement;
+use trust::MemberStatement;
 
-use crate::peer_protocol::{Message, Reply};
-use crate::service::{Ledger, soon};
+use crate::peer_protocol::{AuditPeerRequest, AuditPeerResponse};
+use crate::service::{AuditService, commit_deadline};
 
 /// The minimum interval between cosigning rounds. It limits HSM load however many callers are
 /// waiting.
-const COSIGN_PAUSE: Duration = Duration::from_secs(1);
+const COSIGN_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// The leader's cached checkpoint signer, and the time when it last signed.
 #[derive(Default)]
-pub(crate) struct Sealing {
+pub(crate) struct CheckpointState {
     signer: Option<LogSigner>,
-    at: Option<Instant>,
+    signed_at: Option<Instant>,
 }
 
-impl Ledger {
-    pub(crate) async fn seal(&self, sealing: &mut Sealing) -> Result<(), Error> {
+impl AuditService {
+    pub(crate) async fn sign_checkpoint_if_due(
+        &self,
+        state: &mut CheckpointState,
+    ) -> Result<(), Error> {
         if !self.local.is_leader() {
-            *sealing = Sealing::default();
+            *state = CheckpointState::default();
             return Ok(());
         }
         let (log, head) = self.log()?;
@@ -38,20 +41,20 @@ impl Ledger {
             self.read(|view| view::audit_settings(view))?.checkpoint_interval.0,
         );
         let is_due = self.shared.wants_checkpoint.swap(false, Ordering::Relaxed)
-            || sealing.at.is_none_or(|at| at.elapsed() >= interval);
+            || state.signed_at.is_none_or(|at| at.elapsed() >= interval);
         if !is_due || log.checkpoint.as_ref().is_some_and(|last| last.size == head.tree.size()) {
             return Ok(());
         }
         self.unwrapper.check()?;
-        sealing.at = Some(Instant::now());
-        if sealing.signer.is_none() {
-            sealing.signer = Some(self.open_log_key(&log).await?);
+        state.signed_at = Some(Instant::now());
+        if state.signer.is_none() {
+            state.signer = Some(self.load_log_key(&log).await?);
         }
-        self.system.commit(SealHead { signed: None, offer: false }, soon()).await?;
-        let signed = self.log()?.0.marked.zip(sealing.signer.as_ref());
+        self.system.commit(SealHead { signed: None, offer: false }, commit_deadline()).await?;
+        let signed = self.log()?.0.marked.zip(state.signer.as_ref());
         let signed = signed
             .map(|((size, root), signer)| (size, signer.sign(&log.checkpoint_of(size, root))));
-        self.system.commit(SealHead { signed, offer: false }, soon()).await
+        self.system.commit(SealHead { signed, offer: false }, commit_deadline()).await
     }
 
     pub(crate) async fn gather_cosignatures(&self, last: &mut Instant) -> Result<(), Error> {
@@ -59,7 +62,7 @@ impl Ledger {
             self.read(|view| Ok((view::audit_settings(view)?, view::cosigned(view)?)))?;
         let is_wanted = cosigned.is_none() || self.shared.wants_cosigned.load(Ordering::Relaxed);
         let pause = if is_wanted {
-            COSIGN_PAUSE
+            COSIGN_INTERVAL_MIN
         } else {
             Duration::from_millis(settings.cosign_interval.0)
         };
@@ -70,44 +73,44 @@ impl Ledger {
         }
         *last = Instant::now();
         self.shared.wants_cosigned.store(false, Ordering::Relaxed);
-        self.system.commit(SealHead { signed: None, offer: true }, soon()).await?;
+        self.system.commit(SealHead { signed: None, offer: true }, commit_deadline()).await?;
         let (log, index) = (self.log()?.0, self.replica.status().applied_index);
-        let (size, text) = offered(&log)?;
-        let mut replies = self.ask_others(&Message::Cosign { index }).await?;
+        let (size, text) = proposed_checkpoint(&log)?;
+        let mut replies = self.call_all_peers(&AuditPeerRequest::Cosign { index }).await?;
         replies.push((self.local.node_id(), self.cosign(index).await.ok()));
         let mut members = BTreeMap::new();
         for (node, reply) in replies {
-            if let Some(Reply::Signature(signature)) = reply
+            if let Some(AuditPeerResponse::Signature(signature)) = reply
                 && self.verifier(&log, node).is_some_and(|key| key.verifies(&text, &signature))
             {
                 members.insert(node, signature);
             }
         }
-        self.system.commit(Cosign { size, members }, soon()).await
+        self.system.commit(Cosign { size, members }, commit_deadline()).await
     }
 
     /// Cosigns the proposed checkpoint from this node's own state, so the requester has no control
     /// over the signed bytes.
-    pub(crate) async fn cosign(&self, index: u64) -> Result<Reply, Error> {
-        self.local.applied(index, soon()).await?;
+    pub(crate) async fn cosign(&self, index: u64) -> Result<AuditPeerResponse, Error> {
+        self.local.wait_applied(index, commit_deadline()).await?;
         self.unwrapper.check()?;
-        let (_, text) = offered(&self.log()?.0)?;
+        let (_, text) = proposed_checkpoint(&self.log()?.0)?;
         self.unwrapper
             .slot()
             .sign(text.into_bytes())
             .await
-            .map(Reply::Signature)
-            .map_err(wrapping::unserved)
+            .map(AuditPeerResponse::Signature)
+            .map_err(wrapping::hsm_error)
     }
 
-    pub(crate) fn hurry(&self, cosigned: bool) {
+    pub(crate) fn request_checkpoint(&self, cosigned: bool) {
         self.shared.wants_checkpoint.store(true, Ordering::Relaxed);
         self.shared.wants_cosigned.fetch_or(cosigned, Ordering::Relaxed);
     }
 
     /// Returns the tree size and signed-note text of the newest checkpoint, or of the newest
     /// cosigned one.
-    pub(crate) fn note(&self, cosigned: bool) -> Result<Option<(u64, String)>, Error> {
+    pub(crate) fn signed_note(&self, cosigned: bool) -> Result<Option<(u64, String)>, Error> {
         let (log, _) = self.log()?;
         let found = if cosigned {
             self.read(|view| view::cosigned(view))?.map(|it| (it.head, it.members))
@@ -127,14 +130,14 @@ impl Ledger {
 
     fn verifier(&self, log: &AuditLog, node: NodeId) -> Option<Verifier> {
         let member = self.read(|view| view::member(view, node)).ok()??;
-        let statement: Statement = trust::decode(&member.statement).ok()?;
-        Some(Verifier::of_member(&log.origin(), node.0, &statement.identity))
+        let statement: MemberStatement = trust::decode(&member.statement).ok()?;
+        Some(Verifier::for_member(&log.origin(), node.0, &statement.identity))
     }
 }
 
 /// Returns the size and text of the checkpoint to cosign. The origin is validated because it could
 /// come from a forged snapshot, and the same key also signs TLS handshakes.
-fn offered(log: &AuditLog) -> Result<(u64, String), Error> {
+fn proposed_checkpoint(log: &AuditLog) -> Result<(u64, String), Error> {
     let head = log.offered.as_ref().filter(|_| merkle_log::is_name(&log.origin()));
     let head = head.ok_or_else(|| Error::WrongState("no checkpoint is offered".into()))?;
     Ok((head.size, log.checkpoint_of(head.size, head.root).to_string()))

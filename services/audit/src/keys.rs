@@ -7,70 +7,72 @@ use crypto::note::LogSigner;
 use crypto::tag::TagKey;
 use crypto::{Header, SecretBytes, Suite};
 use merkle_log::Tag;
-use model::{AddAuditKey, AuditLog, CreateKey, Key, SinkSecret, Traits, view};
+use model::{AddAuditKey, AuditLog, CreateKey, Key, KeyTraits, SinkSecret, view};
 use model_types::{Algorithm, KeyId, KeyName, Namespace, Version};
 use pipeline::{Error, Tagger, active_epoch};
-use wrapping::Bound;
+use wrapping::KeyBinding;
 
-use crate::service::{Ledger, soon};
+use crate::service::{AuditService, commit_deadline};
 
 const TAG_KEY: &str = "audit-hmac";
 
-struct Tags(Version, TagKey);
+struct HmacTagger(Version, TagKey);
 
-impl Tagger for Tags {
+impl Tagger for HmacTagger {
     fn tag(&self, text: &[u8]) -> Tag {
         Tag::Hmac(self.0.0, self.1.tag(text))
     }
 }
 
-impl Ledger {
+impl AuditService {
     /// Loads the HMAC key that tags AAD in audit records, and returns whether it exists yet.
     /// Followers load it too, so that tagging works immediately after a failover.
-    pub(crate) async fn open_tag_key(&self) -> Result<bool, Error> {
+    pub(crate) async fn load_tag_key(&self) -> Result<bool, Error> {
         let find = || self.read(|view| view::key(view, &Namespace::system(), TAG_KEY));
         if self.local.is_leader() && find()?.is_none() {
-            let (key, _) = self.make_key(TAG_KEY, Algorithm::HmacSha256).await?;
-            self.system.commit(AddAuditKey { key, vkey: None }, soon()).await?;
+            let (key, _) = self.generate_key(TAG_KEY, Algorithm::HmacSha256).await?;
+            self.system.commit(AddAuditKey { key, vkey: None }, commit_deadline()).await?;
         }
         let Some(key) = find()? else { return Ok(false) };
-        let secret = self.open_key(&key).await?;
-        self.recorder.set_tagger(Arc::new(Tags(key.primary, TagKey::new(&secret))));
+        let secret = self.unwrap_key(&key).await?;
+        self.recorder.set_tagger(Arc::new(HmacTagger(key.primary, TagKey::new(&secret))));
         Ok(true)
     }
 
     /// Loads the checkpoint signing key, creating it if this audit log has none yet.
-    pub(crate) async fn open_log_key(&self, log: &AuditLog) -> Result<LogSigner, Error> {
+    pub(crate) async fn load_log_key(&self, log: &AuditLog) -> Result<LogSigner, Error> {
         if let Some(log_key) = &log.log_key {
-            let key = self.read(|view| view::key_by_id(view, log_key.key))?.ok_or_else(gone)?;
-            return LogSigner::new(&self.open_key(&key).await?).ok_or_else(gone);
+            let key = self
+                .read(|view| view::key_by_id(view, log_key.key))?
+                .ok_or_else(missing_key_error)?;
+            return LogSigner::new(&self.unwrap_key(&key).await?).ok_or_else(missing_key_error);
         }
         let (key, bound) =
-            self.make_key(&format!("audit-log-{}", log.cluster), Algorithm::Ed25519).await?;
-        let signer =
-            LogSigner::new(&self.unwrapper.unwrap(&bound, &key.wrapped).await?).ok_or_else(gone)?;
+            self.generate_key(&format!("audit-log-{}", log.cluster), Algorithm::Ed25519).await?;
+        let signer = LogSigner::new(&self.unwrapper.unwrap(&bound, &key.wrapped).await?)
+            .ok_or_else(missing_key_error)?;
         self.system
-            .commit(AddAuditKey { key, vkey: Some(signer.vkey(&log.origin())) }, soon())
+            .commit(AddAuditKey { key, vkey: Some(signer.vkey(&log.origin())) }, commit_deadline())
             .await?;
         Ok(signer)
     }
 
-    pub(crate) async fn seal_secret(
+    pub(crate) async fn encrypt_sink_secret(
         &self,
         sink: &str,
         secret: &SecretBytes,
     ) -> Result<(SinkSecret, CreateKey), Error> {
-        let name = format!("audit-sink-{}", hex::encode(self.local.seams().id()?));
-        let (key, bound) = self.make_key(&name, Algorithm::Aes256Gcm).await?;
+        let name = format!("audit-sink-{}", hex::encode(self.local.environment().random_id()?));
+        let (key, bound) = self.generate_key(&name, Algorithm::Aes256Gcm).await?;
         let header = Header { suite: Suite::XAes256Gcm, key: key.id.0, version: Version::FIRST.0 };
-        let open = self.unwrapper.unwrap(&bound, &key.wrapped).await?;
+        let material = self.unwrapper.unwrap(&bound, &key.wrapped).await?;
         let ciphertext = secret
-            .expose(|secret| crypto::encrypt(header, &open, sink.as_bytes(), secret))
+            .expose(|secret| crypto::encrypt(header, &material, sink.as_bytes(), secret))
             .map_err(|error| Error::Internal(error.to_string()))?;
         Ok((SinkSecret { key: key.id, ciphertext }, key))
     }
 
-    pub(crate) async fn open_secret(
+    pub(crate) async fn decrypt_sink_secret(
         &self,
         sink: &str,
         secret: &SinkSecret,
@@ -81,25 +83,30 @@ impl Ledger {
         let key = key.filter(|key| key.state == model::KeyState::Enabled).ok_or_else(|| {
             Error::WrongState("its secret was destroyed: update the sink with the secret".into())
         })?;
-        crypto::decrypt(&self.open_key(&key).await?, sink.as_bytes(), &secret.ciphertext)
+        crypto::decrypt(&self.unwrap_key(&key).await?, sink.as_bytes(), &secret.ciphertext)
             .map_err(|_| Error::Cryptographic)
     }
 
-    async fn open_key(&self, key: &Key) -> Result<SecretBytes, Error> {
+    async fn unwrap_key(&self, key: &Key) -> Result<SecretBytes, Error> {
         self.unwrapper.check()?;
-        let held = self.read(|view| view::version(view, key.id, key.primary))?.ok_or_else(gone)?;
-        let bound = Bound::of(self.local.lineage(), key, key.primary);
-        self.unwrapper.unwrap(&bound, held.wrapped.as_ref().ok_or_else(gone)?).await
+        let version = self
+            .read(|view| view::version(view, key.id, key.primary))?
+            .ok_or_else(missing_key_error)?;
+        let bound = KeyBinding::for_version(self.local.lineage(), key, key.primary);
+        self.unwrapper.unwrap(&bound, version.wrapped.as_ref().ok_or_else(missing_key_error)?).await
     }
 
-    async fn make_key(
+    async fn generate_key(
         &self,
         name: &str,
         algorithm: Algorithm,
-    ) -> Result<(CreateKey, Bound), Error> {
-        let (id, purpose, traits) =
-            (KeyId(self.local.seams().id()?), algorithm.purpose(), Traits::default());
-        let bound = Bound {
+    ) -> Result<(CreateKey, KeyBinding), Error> {
+        let (id, purpose, traits) = (
+            KeyId(self.local.environment().random_id()?),
+            algorithm.purpose(),
+            KeyTraits::default(),
+        );
+        let bound = KeyBinding {
             lineage: self.local.lineage(),
             key: id,
             version: Version::FIRST,
@@ -109,7 +116,7 @@ impl Ledger {
         };
         let epoch = self.local.read(|view| active_epoch(view))?;
         let key = CreateKey {
-            wrapped: self.unwrapper.make(&epoch, &bound).await?,
+            wrapped: self.unwrapper.generate_wrapped(&epoch, &bound).await?,
             namespace: Namespace::system(),
             name: KeyName::new(name).expect("internal key names are valid"),
             id,
@@ -125,6 +132,6 @@ impl Ledger {
     }
 }
 
-fn gone() -> Error {
+fn missing_key_error() -> Error {
     Error::Internal("an internal key of the audit log is missing".into())
 }

@@ -29,8 +29,8 @@ mod witnesses;
 mod workers;
 
 pub use metrics::METRICS;
-pub use peer_protocol::LEDGER_PREFIX;
-pub use prune::Prune;
-pub use reader::Reader;
-pub use search::{Found, Search};
-pub use service::{AuditHandles, Ledger, Members, Options};
+pub use peer_protocol::AUDIT_MESSAGE_PREFIX;
+pub use prune::PruneRequest;
+pub use reader::AuditReader;
+pub use search::{AuditQuery, SearchPage};
+pub use service::{AuditHandles, AuditOptions, AuditPeers, AuditService};

@@ -1,6 +1,6 @@
 //! Metrics for the audit log, its sinks and its witnesses.
 
-use telemetry::{Counter, Gauge, Open};
+use telemetry::{Counter, DynamicVec, Gauge};
 
 telemetry::metrics! {
     /// Records in the audit log, including pruned records.
@@ -13,7 +13,7 @@ telemetry::metrics! {
     /// rejected).
     STATE: Gauge = "strongroom_audit_state";
     /// Audit records not yet delivered to a sink.
-    SINK_LAG: Open<Gauge> = "strongroom_audit_sink_lag_leaves" by ["sink"];
+    SINK_LAG: DynamicVec<Gauge> = "strongroom_audit_sink_lag_leaves" by ["sink"];
     /// Audit records that a sink will never receive, because they were no longer available or the
     /// sink dropped them.
     SINK_MISSED: Counter = "strongroom_audit_sink_missed_leaves_total";

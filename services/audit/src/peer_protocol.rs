@@ -9,15 +9,15 @@ use std::ops::Range;
 
 use model::{SinkMove, Tally};
 use model_types::NodeId;
-use raft_store::Stretch;
+use raft_store::LeafBatch;
 use serde::{Deserialize, Serialize};
 
 /// The first byte of an audit message, which distinguishes it from other traffic on the forwarding
 /// channel between nodes.
-pub const LEDGER_PREFIX: u8 = 5;
+pub const AUDIT_MESSAGE_PREFIX: u8 = 5;
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum Message {
+pub(crate) enum AuditPeerRequest {
     Report,
     /// Requests this range of audit leaves. The reply may contain only the end of the range.
     Leaves(Range<u64>),
@@ -39,11 +39,11 @@ pub(crate) enum Message {
 }
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum Reply {
+pub(crate) enum AuditPeerResponse {
     Done,
     Report(Report),
     /// Consecutive chunks of audit leaves, newest first.
-    Leaves(Vec<Stretch>),
+    Leaves(Vec<LeafBatch>),
     Signature(Vec<u8>),
 }
 
@@ -53,23 +53,23 @@ pub(crate) struct Report {
     pub(crate) missing: Vec<Range<u64>>,
     /// The member has no disk space for audit leaves below this index.
     pub(crate) floor: u64,
-    pub(crate) failures: Failures,
+    pub(crate) failures: DeliveryFailures,
 }
 
 /// Each member's audit log report, or `None` if the member did not respond.
-pub(crate) type Reports = Vec<(NodeId, Option<Report>)>;
+pub(crate) type MemberReports = Vec<(NodeId, Option<Report>)>;
 
 /// The latest error for each sink or witness that a node currently fails to reach.
-pub(crate) type Failures = BTreeMap<Outside, String>;
+pub(crate) type DeliveryFailures = BTreeMap<DeliveryTarget, String>;
 
 #[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
-pub(crate) enum Outside {
+pub(crate) enum DeliveryTarget {
     Sink(String),
     Witness(String),
 }
 
-impl Outside {
-    pub(crate) fn failure(&self, reports: &Reports) -> Option<String> {
+impl DeliveryTarget {
+    pub(crate) fn failure(&self, reports: &MemberReports) -> Option<String> {
         reports.iter().find_map(|(node, report)| {
             Some(format!("node {node}: {:.400}", report.as_ref()?.failures.get(self)?))
         })

@@ -4,17 +4,17 @@
 use std::ops::Range;
 
 use merkle_log::{Hash, Tile, leaf_hash, proof};
-use raft_store::{AuditFiles, Unheld};
+use raft_store::{AuditFiles, LeafError};
 
-pub(crate) fn hashes(files: &AuditFiles, path: Vec<Range<u64>>) -> Result<Vec<Hash>, Unheld> {
+pub(crate) fn hashes(files: &AuditFiles, path: Vec<Range<u64>>) -> Result<Vec<Hash>, LeafError> {
     path.into_iter()
         .map(|leaves| proof::root_of(leaves, |subtree| files.hash_of(subtree)))
         .collect()
 }
 
-pub(crate) fn tile(files: &AuditFiles, tile: Tile) -> Result<Vec<u8>, Unheld> {
-    let stretches = files.stretches(tile.leaves());
-    let parts: Result<Vec<Vec<u8>>, Unheld> = match tile.level {
+pub(crate) fn tile(files: &AuditFiles, tile: Tile) -> Result<Vec<u8>, LeafError> {
+    let stretches = files.batches(tile.leaves());
+    let parts: Result<Vec<Vec<u8>>, LeafError> = match tile.level {
         None => stretches.map(|stretch| Ok(stretch?.bundle)).collect(),
         Some(0) => stretches
             .map(|stretch| Ok(stretch?.leaves().flat_map(|(_, leaf)| leaf_hash(leaf)).collect()))

@@ -1,37 +1,39 @@
 //! Manual pruning of the audit log. Pruning records less than 90 days old requires operator
 //! signatures.
 
-use merkle_log::{Hash, Stamp};
+use merkle_log::{Hash, LeafHeader};
 use model::{PruneAudit, PruneCause, view};
 use model_types::Time;
-use pipeline::{ChangeCluster, Changed, Consent, Error, Invocation, Seen};
+use pipeline::{
+    ChangeCluster, ChangeResponse, Error, OperatorConsent, ReadResponse, RequestContext,
+};
 use serde::{Deserialize, Serialize};
-use trust::Loosening;
+use trust::SafeguardOverride;
 
-use crate::retention::YOUNG;
-use crate::service::Ledger;
+use crate::retention::PROTECTED_AGE;
+use crate::service::AuditService;
 
 /// A request to delete the audit leaves below the index `before`.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct Prune {
+pub struct PruneRequest {
     pub before: u64,
     pub archived: Option<Hash>,
-    pub consent: Option<Consent>,
+    pub consent: Option<OperatorConsent>,
 }
 
-impl Ledger {
+impl AuditService {
     /// Prunes the audit log, and returns the index of the oldest retained leaf.
     pub async fn prune(
         &self,
-        invocation: &mut Invocation,
-        prune: &Prune,
-    ) -> Result<Changed<u64>, Error> {
-        let facts = self.requests.decide::<ChangeCluster, _>(invocation, |view| {
+        request: &mut RequestContext,
+        prune: &PruneRequest,
+    ) -> Result<ChangeResponse<u64>, Error> {
+        let decision = self.requests.decide::<ChangeCluster, _>(request, |view| {
             Ok((view::is_development(view)?, view::now(view)?))
         });
-        let (permit, Seen { value: (is_development, log_time), .. }) = facts.await?;
-        let (&Prune { before, archived, ref consent }, (log, head)) = (prune, self.log()?);
+        let (permit, ReadResponse { value: (is_development, log_time), .. }) = decision.await?;
+        let (&PruneRequest { before, archived, ref consent }, (log, head)) = (prune, self.log()?);
         if before > head.tree.size() {
             return Err(Error::invalid_field(
                 "before",
@@ -45,38 +47,37 @@ impl Ledger {
             // Measure the age with the replicated log time, which a single node's clock cannot move
             // far.
             if !is_development
-                && self.time_of(before - 1).await.is_none_or(|at| log_time < at.plus(YOUNG))
+                && self
+                    .leaf_time(before - 1)
+                    .await
+                    .is_none_or(|at| log_time < at.plus(PROTECTED_AGE))
             {
                 let (operators, now) = ((self.members.operators)(), self.local.now().max(log_time));
-                Consent::check(
+                OperatorConsent::check(
                     consent.as_ref(),
-                    &[Loosening::Prune { before, archived }],
+                    &[SafeguardOverride::Prune { before, archived }],
                     &operators,
                     log.cluster,
                     now,
                 )?;
             }
-            self.check_filled(before).await?;
+            self.check_backfill_complete(before).await?;
         }
         let done = self
             .requests
-            .commit(
-                invocation,
-                permit,
-                PruneAudit { before, cause: PruneCause::Asked { archived } },
-            )
+            .commit(request, permit, PruneAudit { before, cause: PruneCause::Asked { archived } })
             .await?;
         Ok(done.map(|()| before.max(log.minimum)))
     }
 
-    async fn time_of(&self, leaf: u64) -> Option<Time> {
+    async fn leaf_time(&self, leaf: u64) -> Option<Time> {
         let bytes = self.with_files(move |files| files.leaf(leaf)).await.ok()?;
-        Some(Time(Stamp::of(&bytes).ok()?.at))
+        Some(Time(LeafHeader::parse(&bytes).ok()?.at))
     }
 
     /// Rejects the prune while a member is still fetching leaves below `before`. Ignores leaves
     /// that no member has, or that the member has no space for.
-    async fn check_filled(&self, before: u64) -> Result<(), Error> {
+    async fn check_backfill_complete(&self, before: u64) -> Result<(), Error> {
         let reports = self.reports().await?;
         let known = || reports.iter().filter_map(|(node, report)| Some((node, report.as_ref()?)));
         let is_held = |leaf: &u64| {

@@ -3,67 +3,68 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use merkle_log::proof::{Inclusion, consistency_path, inclusion_path};
+use merkle_log::proof::{InclusionProof, consistency_path, inclusion_path};
 use merkle_log::{Tag, Tile};
 use model::view;
 use model_types::{Scope, Time};
-use pipeline::{Error, Invocation, Permit, ReadAccess, ReadAudit};
+use pipeline::{Error, Permit, ReadAccess, ReadAudit, RequestContext};
 use tokio::time::{Instant, sleep};
 use values::{AuditEntry, Bytes64};
 
 use crate::messages::{
     AuditConsistency, AuditCopy, AuditSigners, AuditStatus, SignedStatement, SinkProgress,
 };
-use crate::peer_protocol::{Message, Outside};
+use crate::peer_protocol::{AuditPeerRequest, DeliveryTarget};
 use crate::proofs;
-use crate::search::{Found, Search};
-use crate::service::{Ledger, lock};
+use crate::search::{AuditQuery, SearchPage};
+use crate::service::{AuditService, lock};
 
 /// How long a request waits for a new checkpoint. Streaming reads also stop after this long without
 /// contact with a leader.
-const WAIT: Duration = Duration::from_secs(4);
+const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a checkpoint request waits for witness cosignatures, which limits the delay from an
 /// unreachable witness.
-const WITNESSES: Duration = Duration::from_secs(2);
-const LOOK: Duration = Duration::from_millis(50);
+const WITNESS_TIMEOUT: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// How many of the newest audit leaves are searched for requests to replay in a policy test.
-const TESTED_AMONG: u64 = 1_000_000;
+const POLICY_TEST_SCAN_MAX: u64 = 1_000_000;
 
 /// Read access to the audit log for an authorized caller.
 #[derive(Debug)]
-pub struct Reader {
-    ledger: Ledger,
-    invocation: Invocation,
+pub struct AuditReader {
+    service: AuditService,
+    request: RequestContext,
     /// The part of the audit log that the caller may read: one namespace or the whole cluster.
     scope: Scope,
 }
 
-impl Ledger {
+impl AuditService {
     /// Authorizes the caller against local state and returns a reader. Call this only after the
     /// node has caught up with the leader.
-    pub fn reader(&self, invocation: Invocation) -> Result<Reader, Error> {
-        let scope = self.requests.authorize_locally::<ReadAudit>(&invocation)?.scope().clone();
-        Ok(Reader { ledger: self.clone(), invocation, scope })
+    pub fn reader(&self, request: RequestContext) -> Result<AuditReader, Error> {
+        let scope = self.requests.authorize_locally::<ReadAudit>(&request)?.scope().clone();
+        Ok(AuditReader { service: self.clone(), request, scope })
     }
 
     /// Returns the newest audit records since a given time that satisfy `wanted`, limited to the
     /// permit's scope. Policy tests replay these records.
-    pub async fn recorded(
+    pub async fn recent_entries(
         &self,
         permit: Permit<ReadAccess>,
         (since, most): (Time, usize),
         wanted: impl Fn(&AuditEntry) -> bool,
     ) -> Result<Vec<AuditEntry>, Error> {
         let (mut all, mut leaves) = (Vec::new(), 0..self.log()?.1.tree.size());
-        leaves.start = leaves.end.saturating_sub(TESTED_AMONG);
+        leaves.start = leaves.end.saturating_sub(POLICY_TEST_SCAN_MAX);
         while all.len() < most && !leaves.is_empty() {
-            let search = Search {
+            let search = AuditQuery {
                 newest_first: true,
                 times: since.0..=u64::MAX,
-                ..Search::all(leaves, most)
+                ..AuditQuery::all(leaves, most)
             };
-            let Found { entries, rest } = self.search(search, permit.scope()).await?;
+            let SearchPage { entries, remaining: rest } =
+                self.search(search, permit.scope()).await?;
             all.extend(entries.into_iter().filter(&wanted));
             leaves = rest;
         }
@@ -71,43 +72,43 @@ impl Ledger {
         Ok(all)
     }
 
-    async fn search(&self, mut search: Search, scope: &Scope) -> Result<Found, Error> {
+    async fn search(&self, mut search: AuditQuery, scope: &Scope) -> Result<SearchPage, Error> {
         let ((log, head), shared) = (self.log()?, Arc::clone(&self.shared));
         search.leaves =
             search.leaves.start.max(log.minimum)..search.leaves.end.min(head.tree.size());
         search.namespace = scope.namespace().cloned();
         // Also search by key id, because audit leaves that involve many keys omit the key names.
         for name in search.keys.clone() {
-            let ids = self.read(|view| ids_of(view, scope, &name))?;
+            let ids = self.read(|view| key_ids_by_name(view, scope, &name))?;
             search.keys.extend(ids);
         }
-        self.with_files(move |files| search.run(files, &shared.newest)).await
+        self.with_files(move |files| search.run(files, &shared.newest_summary)).await
     }
 }
 
-impl Reader {
+impl AuditReader {
     /// Whether a streaming read may continue: the caller is still authorized, and this node has
     /// heard from a leader recently enough to know of a revocation.
-    pub fn may_go_on(&self) -> bool {
-        let Ledger { replica, requests, .. } = &self.ledger;
-        replica.was_led_within(WAIT)
+    pub fn is_still_authorized(&self) -> bool {
+        let AuditService { replica, requests, .. } = &self.service;
+        replica.had_leader_within(CHECKPOINT_TIMEOUT)
             && requests
-                .authorize_locally::<ReadAudit>(&self.invocation)
+                .authorize_locally::<ReadAudit>(&self.request)
                 .is_ok_and(|it| it.scope().contains(&self.scope))
     }
 
     /// The number of leaves in the audit log, including pruned ones.
     pub fn size(&self) -> Result<u64, Error> {
-        Ok(self.ledger.log()?.1.tree.size())
+        Ok(self.service.log()?.1.tree.size())
     }
 
     pub async fn status(&self) -> Result<AuditStatus, Error> {
-        let (log, head) = self.ledger.log()?;
-        let reports = self.ledger.reports().await?;
+        let (log, head) = self.service.log()?;
+        let reports = self.service.reports().await?;
         let progress = |sink: model::Sink| SinkProgress {
             position: sink.position(),
             lag: head.tree.size().saturating_sub(sink.position()),
-            failure: Outside::Sink(sink.id.clone()).failure(&reports),
+            failure: DeliveryTarget::Sink(sink.id.clone()).failure(&reports),
             id: sink.id,
         };
         let copies = reports.iter().map(|(node, report)| {
@@ -115,8 +116,9 @@ impl Reader {
             let missing: Vec<_> = holes.cloned().collect();
             AuditCopy { id: node.0, complete: report.is_some() && missing.is_empty(), missing }
         });
-        let (nodes, trouble) = (copies.collect::<Vec<_>>(), *lock(&self.ledger.shared.trouble));
-        let state = match (self.ledger.replica.has_room_for_uses(), trouble) {
+        let (nodes, trouble) =
+            (copies.collect::<Vec<_>>(), *lock(&self.service.shared.degraded_reason));
+        let state = match (self.service.replica.has_space_for_operations(), trouble) {
             (false, _) => "failing",
             (true, Some(_)) => "degraded",
             (true, None) => "ok",
@@ -132,20 +134,20 @@ impl Reader {
             reason: trouble.map(Into::into),
             copies: nodes.iter().filter(|node| node.complete).count() as u64,
             nodes,
-            witnesses: self.ledger.shown_witnesses(&reports)?,
-            sinks: self.ledger.read(|view| view::sinks(view))?.into_iter().map(progress).collect(),
+            witnesses: self.service.render_witnesses(&reports)?,
+            sinks: self.service.read(|view| view::sinks(view))?.into_iter().map(progress).collect(),
         })
     }
 
-    pub async fn search(&self, search: Search) -> Result<Found, Error> {
-        self.ledger.search(search, &self.scope).await
+    pub async fn search(&self, search: AuditQuery) -> Result<SearchPage, Error> {
+        self.service.search(search, &self.scope).await
     }
 
     /// Returns one audit record. The error distinguishes a pruned record from one that never
     /// existed.
     pub async fn entry(&self, leaf: u64) -> Result<AuditEntry, Error> {
-        self.check_served(leaf)?;
-        let mut found = self.search(Search::all(leaf..leaf + 1, 1)).await?;
+        self.check_retained(leaf)?;
+        let mut found = self.search(AuditQuery::all(leaf..leaf + 1, 1)).await?;
         found.entries.pop().ok_or_else(|| Error::NotFound(format!("leaf {leaf}").into()))
     }
 
@@ -153,28 +155,31 @@ impl Reader {
     /// of leaves.
     pub async fn checkpoint(
         &self,
-        least: u64,
+        min_size: u64,
         cosigned: bool,
         wait: bool,
     ) -> Result<Option<(u64, String)>, Error> {
-        let (ledger, give_up) = (&self.ledger, Instant::now() + WAIT);
+        let (service, deadline) = (&self.service, Instant::now() + CHECKPOINT_TIMEOUT);
         loop {
-            let note = ledger.note(cosigned)?.filter(|(size, _)| *size >= least);
+            let note = service.signed_note(cosigned)?.filter(|(size, _)| *size >= min_size);
             if let Some(note) = note.clone().filter(|_| cosigned) {
                 return self
-                    .with_witnesses(note, give_up.min(Instant::now() + WITNESSES))
+                    .with_witnesses(note, deadline.min(Instant::now() + WITNESS_TIMEOUT))
                     .await
                     .map(Some);
             }
-            if note.is_some() || !wait || Instant::now() >= give_up {
+            if note.is_some() || !wait || Instant::now() >= deadline {
                 return Ok(note);
             }
-            let cosigned = cosigned && ledger.note(false)?.is_some_and(|(size, _)| size >= least);
-            match ledger.local.leader().filter(|leader| *leader != ledger.local.node_id()) {
-                Some(leader) => drop(ledger.ask(leader, &Message::Hurry { cosigned }).await),
-                None => ledger.hurry(cosigned),
+            let cosigned =
+                cosigned && service.signed_note(false)?.is_some_and(|(size, _)| size >= min_size);
+            match service.local.leader().filter(|leader| *leader != service.local.node_id()) {
+                Some(leader) => {
+                    drop(service.call_peer(leader, &AuditPeerRequest::Hurry { cosigned }).await)
+                }
+                None => service.request_checkpoint(cosigned),
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -183,38 +188,40 @@ impl Reader {
     async fn with_witnesses(
         &self,
         mut best: (u64, String),
-        give_up: Instant,
+        deadline: Instant,
     ) -> Result<(u64, String), Error> {
-        let (ledger, mut most) = (&self.ledger, 0);
-        while let Some((size, note)) = ledger.note(true)? {
-            let all = ledger.witness_lines(size)?;
+        let (service, mut most) = (&self.service, 0);
+        while let Some((size, note)) = service.signed_note(true)? {
+            let all = service.witness_lines(size)?;
             let lines: Vec<_> = all.iter().flatten().cloned().collect();
             if lines.len() > most {
                 (best, most) = ((size, note + &lines.concat()), lines.len());
             }
-            if most >= all.len() || Instant::now() >= give_up {
+            if most >= all.len() || Instant::now() >= deadline {
                 break;
             }
-            match ledger.local.leader().filter(|leader| *leader != ledger.local.node_id()) {
-                Some(leader) => drop(ledger.ask(leader, &Message::HurryWitnesses).await),
-                None => ledger.hurry_witnesses()?,
+            match service.local.leader().filter(|leader| *leader != service.local.node_id()) {
+                Some(leader) => {
+                    drop(service.call_peer(leader, &AuditPeerRequest::HurryWitnesses).await)
+                }
+                None => service.request_witness_update()?,
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(best)
     }
 
     /// Returns an inclusion proof for `leaf`, or `None` if no checkpoint covers it yet.
-    pub async fn inclusion(&self, leaf: u64, wait: bool) -> Result<Option<Inclusion>, Error> {
-        self.check_served(leaf)?;
+    pub async fn inclusion(&self, leaf: u64, wait: bool) -> Result<Option<InclusionProof>, Error> {
+        self.check_retained(leaf)?;
         let Some((size, note)) = self.checkpoint(leaf + 1, false, wait).await? else {
             return Ok(None);
         };
         let hashes = self
-            .ledger
+            .service
             .with_files(move |files| proofs::hashes(files, inclusion_path(leaf, size)))
             .await?;
-        Ok(Some(Inclusion { leaf, hashes, note }))
+        Ok(Some(InclusionProof { leaf, hashes, note }))
     }
 
     /// Returns a consistency proof between two sizes of the Merkle tree.
@@ -229,7 +236,7 @@ impl Reader {
             ));
         }
         let hashes = self
-            .ledger
+            .service
             .with_files(move |files| proofs::hashes(files, consistency_path(from, to)))
             .await?;
         Ok(AuditConsistency {
@@ -243,13 +250,13 @@ impl Reader {
         // Serve a partial tile if any leaf of the full tile is retained, because proofs for later
         // leaves need it.
         let whole = Tile { width: Tile::WIDTH, ..tile }.leaves().end.min(self.size()?);
-        self.check_served(tile.leaves().end.max(whole) - 1)?;
-        self.ledger.with_files(move |files| proofs::tile(files, tile)).await
+        self.check_retained(tile.leaves().end.max(whole) - 1)?;
+        self.service.with_files(move |files| proofs::tile(files, tile)).await
     }
 
     /// Computes the HMAC tag that represents `text` in audit records.
     pub fn tags(&self, text: &str) -> Result<Vec<String>, Error> {
-        match self.ledger.recorder.tag(text.as_bytes()) {
+        match self.service.recorder.tag(text.as_bytes()) {
             Tag::Untagged => Err(Error::HsmUnavailable),
             tag @ Tag::Hmac(..) => Ok(vec![tag.to_string()]),
         }
@@ -264,7 +271,7 @@ impl Reader {
                 .collect(),
         };
         let (members, links) = self
-            .ledger
+            .service
             .read(|view| Ok((view::present_members(view)?, view::operators_links(view)?)))?;
         Ok(AuditSigners {
             members: members.into_iter().map(|it| signed(it.statement, it.signatures)).collect(),
@@ -272,8 +279,8 @@ impl Reader {
         })
     }
 
-    fn check_served(&self, leaf: u64) -> Result<(), Error> {
-        let (log, head) = self.ledger.log()?;
+    fn check_retained(&self, leaf: u64) -> Result<(), Error> {
+        let (log, head) = self.service.log()?;
         if (log.minimum..head.tree.size()).contains(&leaf) {
             Ok(())
         } else if leaf < log.minimum {
@@ -286,11 +293,11 @@ impl Reader {
 
 /// Returns the ids of the keys with this name in the scope's namespace, or in all namespaces for
 /// cluster scope.
-fn ids_of(
+fn key_ids_by_name(
     records: &impl model::Records,
     scope: &Scope,
     name: &str,
-) -> Result<Vec<String>, model::Broken> {
+) -> Result<Vec<String>, model::StateReadError> {
     let mut namespaces = vec![scope.namespace().cloned().unwrap_or_default()];
     if *scope == Scope::Cluster {
         let others = view::namespaces(records, None, usize::MAX)?.into_iter().map(|it| it.name);

@@ -8,19 +8,19 @@ use std::sync::atomic::Ordering;
 use merkle_log::Subtree;
 use model::AuditCopies;
 use model_types::NodeId;
-use pipeline::{ChangeCluster, Error, Invocation};
-use raft_store::Stretch;
+use pipeline::{ChangeCluster, Error, RequestContext};
+use raft_store::LeafBatch;
 
 use crate::metrics::MISSING;
-use crate::peer_protocol::{Message, Reply, Report, Reports};
-use crate::service::{Ledger, lock};
+use crate::peer_protocol::{AuditPeerRequest, AuditPeerResponse, MemberReports, Report};
+use crate::service::{AuditService, lock};
 
-const PART_BYTES: usize = 1 << 20;
-const BORROWED_BYTES: usize = 16 << 20;
+const REPLY_BYTES_MAX: usize = 1 << 20;
+const TRANSIENT_BYTES_MAX: usize = 16 << 20;
 
-impl Ledger {
+impl AuditService {
     pub(crate) async fn report(&self) -> Result<Report, Error> {
-        let missing = self.with_files(|files| Ok(files.holes(files.kept()))).await?;
+        let missing = self.with_files(|files| Ok(files.holes(files.retained_range()))).await?;
         MISSING.set(missing.iter().map(|hole| hole.end - hole.start).sum::<u64>());
         Ok(Report { missing, floor: self.floor(), failures: lock(&self.shared.failures).clone() })
     }
@@ -30,16 +30,20 @@ impl Ledger {
         self.shared.floor.load(Ordering::Relaxed).max(self.shared.dropped.load(Ordering::Relaxed))
     }
 
-    pub(crate) async fn holds(&self, leaf: u64) -> Result<bool, Error> {
+    pub(crate) async fn has_leaf(&self, leaf: u64) -> Result<bool, Error> {
         self.with_files(move |files| Ok(files.holes(leaf..leaf + 1).is_empty())).await
     }
 
-    pub(crate) async fn reports(&self) -> Result<Reports, Error> {
+    pub(crate) async fn reports(&self) -> Result<MemberReports, Error> {
         let mut all = vec![(self.local.node_id(), Some(self.report().await?))];
-        for (node, reply) in self.ask_others(&Message::Report).await? {
+        for (node, reply) in self.call_all_peers(&AuditPeerRequest::Report).await? {
             all.push((
                 node,
-                if let Some(Reply::Report(report)) = reply { Some(report) } else { None },
+                if let Some(AuditPeerResponse::Report(report)) = reply {
+                    Some(report)
+                } else {
+                    None
+                },
             ));
         }
         all.sort_by_key(|(node, _)| *node);
@@ -67,53 +71,56 @@ impl Ledger {
 
     /// Serves audit leaves to a peer, working backwards from the end of `range` until a gap or the
     /// size limit.
-    pub(crate) async fn part(&self, range: Range<u64>) -> Result<Reply, Error> {
+    pub(crate) async fn serve_leaves(&self, range: Range<u64>) -> Result<AuditPeerResponse, Error> {
         self.with_files(move |files| {
             let mut bytes = 0;
-            let held = files.stretches(range).rev().map_while(Result::ok).take_while(|stretch| {
+            let held = files.batches(range).rev().map_while(Result::ok).take_while(|stretch| {
                 bytes += stretch.bundle.len();
-                bytes <= PART_BYTES
+                bytes <= REPLY_BYTES_MAX
             });
-            Ok(Reply::Leaves(held.collect()))
+            Ok(AuditPeerResponse::Leaves(held.collect()))
         })
         .await
     }
 
     /// Fetches missing audit leaves from peers, newest first. Returns whether some could not be
     /// fetched.
-    pub(crate) async fn back_fill(&self) -> Result<bool, Error> {
-        let (mut others, mut is_left) = (self.others()?, false);
+    pub(crate) async fn backfill(&self) -> Result<bool, Error> {
+        let (mut others, mut has_gaps) = (self.other_members()?, false);
         // Try the leader last, because it is the busiest node.
         others.sort_by_key(|node| Some(*node) == self.local.leader());
         for Range { start, mut end } in self.report().await?.missing.into_iter().rev() {
-            let mut refusals = 0;
+            let mut failures = 0;
             loop {
                 let wanted = start
                     .max(self.shared.floor.load(Ordering::Relaxed))
-                    .max(self.replica.audit().kept().start)..end;
+                    .max(self.replica.audit().retained_range().start)
+                    ..end;
                 if wanted.is_empty() {
                     break;
                 }
-                if refusals == others.len() {
+                if failures == others.len() {
                     // No peer has the end of this segment. Continue with the previous segment,
                     // which can be verified against its own root hash.
-                    (end, refusals, is_left) =
+                    (end, failures, has_gaps) =
                         (self.replica.audit().segment_of(end - 1).start, 0, true);
                 } else if let Some(first) = self.fetch(others[0], wanted).await {
-                    (end, refusals) = (first, 0);
+                    (end, failures) = (first, 0);
                 } else {
                     others.rotate_left(1);
-                    refusals += 1;
+                    failures += 1;
                 }
             }
         }
-        Ok(is_left)
+        Ok(has_gaps)
     }
 
     /// Fetches and stores the end of the `wanted` range from one peer. Returns the index of the
     /// first stored leaf.
     async fn fetch(&self, from: NodeId, wanted: Range<u64>) -> Option<u64> {
-        let Reply::Leaves(part) = self.ask(from, &Message::Leaves(wanted.clone())).await? else {
+        let AuditPeerResponse::Leaves(part) =
+            self.call_peer(from, &AuditPeerRequest::Leaves(wanted.clone())).await?
+        else {
             return None;
         };
         let first = part
@@ -130,14 +137,18 @@ impl Ledger {
 
     /// Fetches audit leaves starting at `first` that this node deleted for lack of space. They are
     /// verified backwards from the end of their segment, and are not stored.
-    pub(crate) async fn borrow(&self, first: u64) -> Result<VecDeque<Stretch>, Error> {
+    pub(crate) async fn fetch_without_storing(
+        &self,
+        first: u64,
+    ) -> Result<VecDeque<LeafBatch>, Error> {
         let level = self.log()?.1.segment_level;
         let segment = Subtree { level, index: first >> level };
         let mut root = self.with_files(move |files| files.hash_of(segment)).await?;
         let (Range { start, mut end }, mut taken, mut bytes) =
             (segment.leaves(), VecDeque::new(), 0);
-        'members: for from in self.others()? {
-            while let Some(Reply::Leaves(part)) = self.ask(from, &Message::Leaves(first..end)).await
+        'members: for from in self.other_members()? {
+            while let Some(AuditPeerResponse::Leaves(part)) =
+                self.call_peer(from, &AuditPeerRequest::Leaves(first..end)).await
                 && !part.is_empty()
             {
                 for stretch in part {
@@ -151,7 +162,7 @@ impl Ledger {
                     (end, root) = (stretch.first, stretch.before.root());
                     bytes += stretch.bundle.len();
                     taken.push_front(stretch);
-                    while let Some(newest) = taken.pop_back_if(|_| bytes > BORROWED_BYTES) {
+                    while let Some(newest) = taken.pop_back_if(|_| bytes > TRANSIENT_BYTES_MAX) {
                         bytes -= newest.bundle.len();
                     }
                 }
@@ -167,8 +178,8 @@ impl Ledger {
 
     /// Returns the first index at or after `leaf` that some member may still have, skipping leaves
     /// that all members have lost.
-    pub(crate) async fn end_of_loss(&self, leaf: u64) -> Result<u64, Error> {
-        if self.holds(leaf).await? {
+    pub(crate) async fn first_available_leaf(&self, leaf: u64) -> Result<u64, Error> {
+        if self.has_leaf(leaf).await? {
             return Ok(leaf);
         }
         let end_of_hole =
@@ -179,9 +190,9 @@ impl Ledger {
     }
 
     /// Rejects the removal of a member that has the only known copy of some audit leaves.
-    pub async fn check_spared(
+    pub async fn check_removable(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         node: NodeId,
     ) -> Result<(), Error> {
         if !self.local.is_audited()
@@ -189,17 +200,17 @@ impl Ledger {
         {
             return Ok(());
         }
-        self.requests.authorize::<ChangeCluster>(invocation).await?.spend();
+        self.requests.authorize::<ChangeCluster>(request).await?.spend();
         let reports = self.reports().await?;
         let lacks =
             |report: &Report, leaf: u64| report.missing.iter().any(|hole| hole.contains(&leaf));
         let known = || reports.iter().filter_map(|(id, report)| Some((*id, report.as_ref()?)));
         let mut edges =
             known().flat_map(|(_, report)| &report.missing).flat_map(|hole| [hole.start, hole.end]);
-        let is_alone = |leaf: &u64| {
+        let is_only_copy = |leaf: &u64| {
             known().filter(|(_, report)| !lacks(report, *leaf)).map(|(id, _)| id).eq([node])
         };
-        edges.find(is_alone).map_or(Ok(()), |leaf| {
+        edges.find(is_only_copy).map_or(Ok(()), |leaf| {
             Err(Error::WrongState(format!("only node {node} has leaf {leaf} of the audit log: wait until it is copied, or use `force`").into()))
         })
     }

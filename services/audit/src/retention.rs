@@ -8,22 +8,22 @@ use std::time::Duration;
 use model::{AuditMark, PruneAudit, PruneCause, view};
 use model_types::{Retention, Span};
 use pipeline::Error;
-use raft_store::AuditRoom;
+use raft_store::AuditCapacity;
 use tokio::time::Instant;
 
 use crate::metrics::{CHECKPOINT_SIZE, SIZE, STATE};
-use crate::service::{Ledger, lock, soon};
+use crate::service::{AuditService, commit_deadline, lock};
 
 /// How long a node that is short of space waits for a committed prune before deleting leaves on its
 /// own. No prune is committed if only a minority is short of space, or if all disks are full.
-const RECORD: Duration = Duration::from_secs(5);
+const PRUNE_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 const UNSIGNED_MAX: Duration = Duration::from_mins(1);
-pub(crate) const YOUNG: Span = Span::from_hours(90 * 24);
+pub(crate) const PROTECTED_AGE: Span = Span::from_hours(90 * 24);
 const HOUR: Span = Span::from_hours(1);
 
 /// The state that the disk space check keeps between runs.
 #[derive(Default)]
-pub(crate) struct Watching {
+pub(crate) struct RetentionState {
     short_since: Option<Instant>,
     /// The size of the last checkpoint, and since when newer leaves have been waiting to be signed.
     unsigned: Option<(u64, Instant)>,
@@ -31,21 +31,21 @@ pub(crate) struct Watching {
 
 /// The disk budget of the audit log: at most half the disk, while keeping twice the reserved space
 /// free.
-fn allowed(held: u64, room: AuditRoom) -> u64 {
-    (room.total / 2).min(held.saturating_add(room.free).saturating_sub(2 * room.reserve))
+fn disk_budget(used_bytes: u64, room: AuditCapacity) -> u64 {
+    (room.total / 2).min(used_bytes.saturating_add(room.free).saturating_sub(2 * room.reserve))
 }
 
 /// Binary search for the first index that should not be pruned. Returns the end of the range if
 /// there is none.
-fn first_kept(Range { mut start, mut end }: Range<u64>, goes: impl Fn(u64) -> bool) -> u64 {
+fn first_kept(Range { mut start, mut end }: Range<u64>, should_prune: impl Fn(u64) -> bool) -> u64 {
     while start < end {
         let middle = start.midpoint(end);
-        if goes(middle) { start = middle + 1 } else { end = middle }
+        if should_prune(middle) { start = middle + 1 } else { end = middle }
     }
     start
 }
 
-impl Ledger {
+impl AuditService {
     /// Returns the audit log's total bytes and timestamp at the start of `segment`.
     fn mark_before(&self, segment: u64) -> AuditMark {
         segment
@@ -56,13 +56,14 @@ impl Ledger {
 
     /// Deletes pruned audit files and recomputes how much of the log fits on this node's disk.
     /// Returns a warning for operators, if any.
-    pub(crate) async fn watch_room(
+    pub(crate) async fn check_disk_space(
         &self,
-        watching: &mut Watching,
+        state: &mut RetentionState,
     ) -> Result<Option<&'static str>, Error> {
         let ((log, head), replica) = (self.log()?, self.replica.clone());
         let (level, size) = (head.segment_level, head.tree.size());
-        let is_overdue = watching.short_since.is_some_and(|since| since.elapsed() > RECORD);
+        let is_overdue =
+            state.short_since.is_some_and(|since| since.elapsed() > PRUNE_COMMIT_TIMEOUT);
         let below = log.kept_from.max(if is_overdue {
             self.shared.floor.load(Ordering::Relaxed)
         } else {
@@ -70,14 +71,14 @@ impl Ledger {
         });
         let measured = self.with_files(move |files| {
             files.remove_below(below)?;
-            Ok((files.oldest().unwrap_or(size), replica.audit_room()?))
+            Ok((files.oldest().unwrap_or(size), replica.audit_capacity()?))
         });
         let (oldest, room) = measured.await?;
         self.shared.dropped.fetch_max(below, Ordering::Relaxed);
         self.shared.dropped.fetch_min(oldest, Ordering::Relaxed);
         let bytes_from = |segment| head.end.bytes.saturating_sub(self.mark_before(segment).bytes);
-        let held = bytes_from(oldest >> level);
-        let allowed = allowed(held, room).min(self.options.bytes_max.unwrap_or(u64::MAX));
+        let used_bytes = bytes_from(oldest >> level);
+        let allowed = disk_budget(used_bytes, room).min(self.options.bytes_max.unwrap_or(u64::MAX));
         let settings = self.read(|view| view::audit_settings(view))?;
         let floor = match settings.retention {
             Retention::Forever => 0,
@@ -87,24 +88,24 @@ impl Ledger {
             }
         };
         self.shared.floor.store(floor, Ordering::Relaxed);
-        watching.short_since =
-            (floor > oldest).then(|| watching.short_since.unwrap_or_else(Instant::now));
+        state.short_since =
+            (floor > oldest).then(|| state.short_since.unwrap_or_else(Instant::now));
 
         let signed = log.checkpoint.map_or(0, |it| it.size);
-        watching.unsigned = watching
+        state.unsigned = state
             .unsigned
             .filter(|(last, _)| *last == signed)
             .or((signed < size).then(|| (signed, Instant::now())));
         let has_lost_young = log.pruned.is_some_and(|it| it.cause == PruneCause::Disk)
-            && self.mark_before(log.minimum >> level).at.plus(YOUNG) > head.end.at;
+            && self.mark_before(log.minimum >> level).at.plus(PROTECTED_AGE) > head.end.at;
         let now = self.local.now();
-        let of_last_hour = bytes_from(first_kept(0..size >> level, |it| {
+        let last_hour_bytes = bytes_from(first_kept(0..size >> level, |it| {
             self.mark_before(it + 1).at.plus(HOUR) < now
         }));
         let runs_out = settings.retention == Retention::Forever
-            && room.free.saturating_sub(room.reserve) < 24 * of_last_hour;
-        let is_failing = !self.replica.has_room_for_uses();
-        let troubles = [
+            && room.free.saturating_sub(room.reserve) < 24 * last_hour_bytes;
+        let is_failing = !self.replica.has_space_for_operations();
+        let problems = [
             (
                 is_failing,
                 "the disks have no room for audit records, so cryptographic operations are \
@@ -113,29 +114,29 @@ impl Ledger {
             (room.free < 2 * room.reserve, "free disk space is less than twice the reserve"),
             (runs_out, "at the rate of the last hour, the disk will be full within a day"),
             (
-                self.following_witnesses()? < settings.witnesses_required as usize,
+                self.healthy_witness_count()? < settings.witnesses_required as usize,
                 "fewer witnesses than `audit.witnesses_required` have cosigned in the last hour",
             ),
             (has_lost_young, "leaves younger than 90 days were pruned for lack of room"),
             (
-                watching.unsigned.is_some_and(|(_, since)| since.elapsed() > UNSIGNED_MAX),
+                state.unsigned.is_some_and(|(_, since)| since.elapsed() > UNSIGNED_MAX),
                 "no checkpoint was signed for a minute",
             ),
         ];
-        let trouble = troubles.into_iter().find_map(|(is, what)| is.then_some(what));
-        *lock(&self.shared.trouble) = trouble;
+        let trouble = problems.into_iter().find_map(|(is, what)| is.then_some(what));
+        *lock(&self.shared.degraded_reason) = trouble;
         SIZE.set(size);
         CHECKPOINT_SIZE.set(signed);
         STATE.set(u64::from(trouble.is_some()) + u64::from(is_failing));
         let undelivered = (!lock(&self.shared.failures).is_empty())
             .then_some("a sink or a witness is failing: see `audit status`");
-        Ok(trouble.or(undelivered).or((held > allowed / 2)
+        Ok(trouble.or(undelivered).or((used_bytes > allowed / 2)
             .then_some("the audit log has used more than half of its disk allowance")))
     }
 
     /// Counts the healthy witnesses: those that cosigned the newest checkpoint, or that cosigned or
     /// were added in the last hour.
-    fn following_witnesses(&self) -> Result<usize, Error> {
+    fn healthy_witness_count(&self) -> Result<usize, Error> {
         let (all, cosigned) =
             self.read(|view| Ok((view::witnesses(view)?, view::cosigned(view)?)))?;
         let (size, now) = (cosigned.map_or(0, |it| it.head.size), self.local.now());
@@ -160,15 +161,17 @@ impl Ledger {
             .map(|(_, report)| report.as_ref().map_or(0, |it| it.floor))
             .collect();
         floors.sort_unstable_by(|a, b| b.cmp(a));
-        let for_room = floors.get(floors.len() / 2).map_or(0, |floor| floor >> level).min(last);
+        let for_space = floors.get(floors.len() / 2).map_or(0, |floor| floor >> level).min(last);
         let needed = self.read(|view| view::leaves_needed(view))?.into_iter();
-        let spared = needed.map(|(_, leaf)| leaf >> level).fold(last, u64::min);
+        let first_needed = needed.map(|(_, leaf)| leaf >> level).fold(last, u64::min);
         let is_old = |segment| matches!(retention, Retention::For(age) if self.mark_before(segment + 1).at.plus(age) < head.end.at);
         for (segment, cause) in
-            [(first_kept(0..spared, is_old), PruneCause::Age), (for_room, PruneCause::Disk)]
+            [(first_kept(0..first_needed, is_old), PruneCause::Age), (for_space, PruneCause::Disk)]
         {
             if segment << level > log.minimum {
-                self.system.commit(PruneAudit { before: segment << level, cause }, soon()).await?;
+                self.system
+                    .commit(PruneAudit { before: segment << level, cause }, commit_deadline())
+                    .await?;
             }
         }
         Ok(())
@@ -181,7 +184,9 @@ mod tests {
 
     #[test]
     fn the_log_takes_half_of_the_disk_and_leaves_twice_the_reserve() {
-        let allowed = |(held, free)| allowed(held, AuditRoom { free, total: 1_000, reserve: 50 });
+        let allowed = |(used_bytes, free)| {
+            disk_budget(used_bytes, AuditCapacity { free, total: 1_000, reserve: 50 })
+        };
         assert_eq!([(0, 900), (600, 300), (200, 70), (10, 40)].map(allowed), [500, 500, 170, 0]);
         assert_eq!([0, 3, 99].map(|kept| first_kept(0..7, |it| it < kept)), [0, 3, 7]);
     }

@@ -4,22 +4,22 @@ use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Mutex;
 
-use merkle_log::{Leaf, Stamp};
+use merkle_log::{Leaf, LeafHeader};
 use model_types::Namespace;
-use raft_store::{AuditFiles, Unheld};
+use raft_store::{AuditFiles, LeafError};
 use values::AuditEntry;
 
-use crate::summary::Summary;
+use crate::summary::SegmentSummary;
 
 /// The maximum number of audit leaves to scan for one page of results.
-const LOOKED_AT_MAX: u64 = 200_000;
+const SCAN_MAX: u64 = 200_000;
 const BYTES_MAX: usize = 1 << 20;
 /// Reading a segment's search index counts as scanning this many leaves.
 const SIDECAR_COST: u64 = 100;
 
 /// An audit log query. A record must match every filter that is set.
 #[derive(Clone, Debug)]
-pub struct Search {
+pub struct AuditQuery {
     pub leaves: Range<u64>,
     pub newest_first: bool,
     pub limit: usize,
@@ -38,13 +38,13 @@ pub struct Search {
 
 /// One page of audit search results.
 #[derive(Debug)]
-pub struct Found {
+pub struct SearchPage {
     pub entries: Vec<AuditEntry>,
     /// The range of leaf indexes that has not been searched yet.
-    pub rest: Range<u64>,
+    pub remaining: Range<u64>,
 }
 
-impl Search {
+impl AuditQuery {
     /// A query for all records in the range, oldest first.
     pub fn all(leaves: Range<u64>, limit: usize) -> Self {
         Self {
@@ -62,23 +62,28 @@ impl Search {
         }
     }
 
-    pub(crate) fn run(&self, files: &AuditFiles, newest: &Mutex<Summary>) -> Result<Found, Unheld> {
-        let mut found = Found { entries: Vec::new(), rest: self.leaves.clone() };
-        let (mut looked_at, mut bytes) = (0, 0);
+    pub(crate) fn run(
+        &self,
+        files: &AuditFiles,
+        newest: &Mutex<SegmentSummary>,
+    ) -> Result<SearchPage, LeafError> {
+        let mut found = SearchPage { entries: Vec::new(), remaining: self.leaves.clone() };
+        let (mut scanned, mut bytes) = (0, 0);
         while let Some(next) =
-            self.take(&mut found.rest.clone()).filter(|_| looked_at < LOOKED_AT_MAX)
+            self.next_in_order(&mut found.remaining.clone()).filter(|_| scanned < SCAN_MAX)
         {
             let segment = files.segment_of(next);
-            let part = segment.start.max(found.rest.start)..segment.end.min(found.rest.end);
-            looked_at += SIDECAR_COST;
-            let summary = Summary::of(files, next, newest);
-            if summary.as_ref().is_ok_and(|summary| !self.may_be_in(summary)) {
-                self.pass(&mut found.rest, &part);
+            let part =
+                segment.start.max(found.remaining.start)..segment.end.min(found.remaining.end);
+            scanned += SIDECAR_COST;
+            let summary = SegmentSummary::load(files, next, newest);
+            if summary.as_ref().is_ok_and(|summary| !self.may_match(summary)) {
+                self.mark_searched(&mut found.remaining, &part);
                 continue;
             }
-            let (renounced, mut stretches) =
-                (renounced(files, part.start, summary, newest)?, files.stretches(part));
-            while let Some(stretch) = self.take(&mut stretches) {
+            let (lost, mut stretches) =
+                (lost_responses(files, part.start, summary, newest)?, files.batches(part));
+            while let Some(stretch) = self.next_in_order(&mut stretches) {
                 // If leaves are missing, return the results so far. The request for the next page
                 // reports the error.
                 if stretch.is_err() && !found.entries.is_empty() {
@@ -86,17 +91,17 @@ impl Search {
                 }
                 let stretch = stretch?;
                 let mut leaves = stretch.leaves().collect::<Vec<_>>().into_iter();
-                while let Some((index, encoded)) = self.take(&mut leaves) {
-                    self.pass(&mut found.rest, &(index..index + 1));
-                    looked_at += 1;
-                    let leaf = Leaf::parse(encoded).map_err(|_| Unheld::Foreign(index))?;
+                while let Some((index, encoded)) = self.next_in_order(&mut leaves) {
+                    self.mark_searched(&mut found.remaining, &(index..index + 1));
+                    scanned += 1;
+                    let leaf = Leaf::parse(encoded).map_err(|_| LeafError::HashMismatch(index))?;
                     if self.matches(&leaf) {
                         bytes += encoded.len();
                         found.entries.push(AuditEntry::of(
                             index,
                             encoded,
                             leaf,
-                            renounced.contains(&index),
+                            lost.contains(&index),
                         ));
                     }
                     if found.entries.len() >= self.limit || bytes >= BYTES_MAX {
@@ -108,22 +113,22 @@ impl Search {
         Ok(found)
     }
 
-    fn take<I: DoubleEndedIterator>(&self, from: &mut I) -> Option<I::Item> {
+    fn next_in_order<I: DoubleEndedIterator>(&self, from: &mut I) -> Option<I::Item> {
         if self.newest_first { from.next_back() } else { from.next() }
     }
 
-    fn pass(&self, rest: &mut Range<u64>, seen: &Range<u64>) {
+    fn mark_searched(&self, rest: &mut Range<u64>, seen: &Range<u64>) {
         if self.newest_first { rest.end = seen.start } else { rest.start = seen.end }
     }
 
-    fn may_be_in(&self, summary: &Summary) -> bool {
+    fn may_match(&self, summary: &SegmentSummary) -> bool {
         *self.times.start() <= summary.times.1
             && summary.times.0 <= *self.times.end()
             && [&self.principal, &self.action, &self.outcome]
                 .into_iter()
                 .flatten()
-                .all(|word| summary.may_have(word))
-            && (self.keys.is_empty() || self.keys.iter().any(|key| summary.may_have(key)))
+                .all(|word| summary.may_contain(word))
+            && (self.keys.is_empty() || self.keys.iter().any(|key| summary.may_contain(key)))
     }
 
     fn matches(&self, leaf: &Leaf) -> bool {
@@ -145,22 +150,23 @@ impl Search {
 /// Returns the indexes of audit leaves whose response was later reported as lost. Such reports
 /// follow within a bounded time, so only the segment of `leaf` and the segments shortly after it
 /// are read.
-fn renounced(
+fn lost_responses(
     files: &AuditFiles,
     leaf: u64,
-    its_summary: Result<Summary, Unheld>,
-    newest: &Mutex<Summary>,
-) -> Result<BTreeSet<u64>, Unheld> {
-    let (mut all, mut next, mut ahead, size) = (BTreeSet::new(), leaf, 0, files.kept().end);
-    let mut known = Some(its_summary);
-    while next < size && ahead <= 2 * Stamp::WINDOW {
+    segment_summary: Result<SegmentSummary, LeafError>,
+    newest: &Mutex<SegmentSummary>,
+) -> Result<BTreeSet<u64>, LeafError> {
+    let (mut all, mut next, mut ahead, size) =
+        (BTreeSet::new(), leaf, 0, files.retained_range().end);
+    let mut known = Some(segment_summary);
+    while next < size && ahead <= 2 * LeafHeader::RETRY_WINDOW_MS {
         let end = files.segment_of(next).end.min(size);
-        match known.take().unwrap_or_else(|| Summary::of(files, next, newest)) {
+        match known.take().unwrap_or_else(|| SegmentSummary::load(files, next, newest)) {
             Ok(summary) => {
                 ahead += if next == leaf { 0 } else { summary.length };
                 all.extend(summary.renounced);
             }
-            Err(Unheld::Missing(_)) => all.extend(renounced_around_holes(files, next..end)?),
+            Err(LeafError::Missing(_)) => all.extend(scan_lost_responses(files, next..end)?),
             Err(error) => return Err(error),
         }
         next = end;
@@ -170,18 +176,21 @@ fn renounced(
 
 /// Collects reports of lost responses by scanning leaves directly. Missing or newly detected
 /// corrupt ranges are skipped, so that they do not hide the leaves around them.
-fn renounced_around_holes(files: &AuditFiles, mut left: Range<u64>) -> Result<Vec<u64>, Unheld> {
+fn scan_lost_responses(
+    files: &AuditFiles,
+    mut remaining: Range<u64>,
+) -> Result<Vec<u64>, LeafError> {
     let mut all = Vec::new();
-    while let Some(stretch) = files.stretches(left.clone()).next() {
-        left.start = match stretch {
+    while let Some(stretch) = files.batches(remaining.clone()).next() {
+        remaining.start = match stretch {
             Ok(stretch) => {
                 for leaf in stretch.leaves().filter_map(|(_, bytes)| Leaf::parse(bytes).ok()) {
-                    all.extend(leaf.renounces());
+                    all.extend(leaf.undelivered_leaves());
                 }
                 stretch.end()
             }
-            Err(Unheld::Missing(leaf)) => {
-                let hole = files.holes(left.clone()).into_iter().find(|it| it.contains(&leaf));
+            Err(LeafError::Missing(leaf)) => {
+                let hole = files.holes(remaining.clone()).into_iter().find(|it| it.contains(&leaf));
                 hole.map_or(leaf + 1, |hole| hole.end)
             }
             Err(error) => return Err(error),

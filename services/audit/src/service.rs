@@ -7,43 +7,45 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use model::{AuditHead, AuditLog, Broken, Reject, view};
+use model::{AuditHead, AuditLog, Reject, StateReadError, view};
 use model_types::NodeId;
-use outbound::{ClientCertificate, Folder, Hosts, Proxy};
+use outbound::{AllowedHosts, ClientCertificate, Proxy, SinkDirectory};
 use pipeline::{AuditRecorder, CallerRequests, Error, LocalState, SystemChanges};
-use raft_store::{Addresses, AuditFiles, Replica, Unheld, View};
+use raft_store::{AddressBook, AuditFiles, LeafError, Replica, View};
 use tokio::time::Instant;
 use transport::Peers;
-use trust::Pinned;
+use trust::TrustRoot;
 use wrapping::Unwrapper;
 
-use crate::peer_protocol::{Failures, LEDGER_PREFIX, Message, Reply, Reports};
-use crate::summary::Summary;
+use crate::peer_protocol::{
+    AUDIT_MESSAGE_PREFIX, AuditPeerRequest, AuditPeerResponse, DeliveryFailures, MemberReports,
+};
+use crate::summary::SegmentSummary;
 
 /// The timeout for a request to another member, and for a commit.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The minimum interval between a member's reports of request counts or sink positions. A healthy
 /// member sends each once per second.
-const PAUSE_MIN: Duration = Duration::from_millis(500);
+const REPORT_INTERVAL_MIN: Duration = Duration::from_millis(500);
 
 /// What the audit service needs to contact other members and to verify operator signatures.
 #[derive(Clone)]
-pub struct Members {
+pub struct AuditPeers {
     pub peers: Peers,
-    pub addresses: Arc<dyn Addresses>,
+    pub addresses: Arc<dyn AddressBook>,
     /// Returns the operator keys that this node has verified. Tampering with the replicated state
     /// cannot add to them.
-    pub operators: Arc<dyn Fn() -> Arc<Pinned> + Send + Sync>,
+    pub operators: Arc<dyn Fn() -> Arc<TrustRoot> + Send + Sync>,
 }
 
 /// This node's audit log configuration.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct AuditOptions {
     /// The maximum disk space for the audit log on this node, in bytes.
     pub bytes_max: Option<u64>,
-    pub folder: Folder,
-    pub hosts: Hosts,
+    pub folder: SinkDirectory,
+    pub hosts: AllowedHosts,
     /// The proxy for sinks, and for witnesses unless `witness_proxy` is set.
     pub proxy: Option<Proxy>,
     pub witness_proxy: Option<Proxy>,
@@ -64,20 +66,20 @@ pub struct AuditHandles {
 
 /// Signs, replicates, searches, delivers and prunes the audit log. Clones share the same state.
 #[derive(Clone, Debug)]
-pub struct Ledger {
+pub struct AuditService {
     pub(crate) local: LocalState,
     pub(crate) requests: CallerRequests,
     pub(crate) system: SystemChanges,
     pub(crate) recorder: AuditRecorder,
     pub(crate) replica: Replica,
     pub(crate) unwrapper: Unwrapper,
-    pub(crate) members: Members,
-    pub(crate) options: Arc<Options>,
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) members: AuditPeers,
+    pub(crate) options: Arc<AuditOptions>,
+    pub(crate) shared: Arc<AuditTaskState>,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Shared {
+pub(crate) struct AuditTaskState {
     pub(crate) wants_checkpoint: AtomicBool,
     pub(crate) wants_cosigned: AtomicBool,
     /// This node has no disk space for audit leaves below this index.
@@ -86,24 +88,24 @@ pub(crate) struct Shared {
     /// be recorded even if space becomes available again.
     pub(crate) dropped: AtomicU64,
     /// Why the audit log is degraded, if it is.
-    pub(crate) trouble: Mutex<Option<&'static str>>,
+    pub(crate) degraded_reason: Mutex<Option<&'static str>>,
     /// The search index of the newest audit log segment, built incrementally.
-    pub(crate) newest: Mutex<Summary>,
+    pub(crate) newest_summary: Mutex<SegmentSummary>,
     /// The largest checkpoint size for which a caller has requested witness cosignatures.
     pub(crate) wants_witnessed: AtomicU64,
-    pub(crate) failures: Mutex<Failures>,
+    pub(crate) failures: Mutex<DeliveryFailures>,
     /// The members' latest audit log reports. Only the leader collects them.
-    pub(crate) reports: Mutex<Reports>,
+    pub(crate) reports: Mutex<MemberReports>,
     /// When each member last submitted each kind of report, for rate limiting.
-    told: Mutex<BTreeMap<(NodeId, &'static str), Instant>>,
+    last_report_at: Mutex<BTreeMap<(NodeId, &'static str), Instant>>,
 }
 
-impl Ledger {
+impl AuditService {
     pub fn new(
         handles: AuditHandles,
         unwrapper: Unwrapper,
-        members: Members,
-        options: Options,
+        members: AuditPeers,
+        options: AuditOptions,
     ) -> Self {
         let AuditHandles { local, requests, system, recorder, replica } = handles;
         Self {
@@ -121,9 +123,9 @@ impl Ledger {
 
     pub(crate) fn read<T>(
         &self,
-        look: impl FnOnce(&View<'_>) -> Result<T, Broken>,
+        read: impl FnOnce(&View<'_>) -> Result<T, StateReadError>,
     ) -> Result<T, Error> {
-        Ok(self.local.read(look)?)
+        Ok(self.local.read(read)?)
     }
 
     pub(crate) fn log(&self) -> Result<(AuditLog, AuditHead), Error> {
@@ -134,15 +136,15 @@ impl Ledger {
     /// Runs `work` on the audit log files, on a thread that may block.
     pub(crate) async fn with_files<T: Send + 'static>(
         &self,
-        work: impl FnOnce(&AuditFiles) -> Result<T, Unheld> + Send + 'static,
+        work: impl FnOnce(&AuditFiles) -> Result<T, LeafError> + Send + 'static,
     ) -> Result<T, Error> {
         let files = self.replica.audit();
         let done = tokio::task::spawn_blocking(move || {
             work(&files).map_err(|why| match why {
-                Unheld::Missing(leaf) if leaf < files.kept().start => {
+                LeafError::Missing(leaf) if leaf < files.retained_range().start => {
                     Error::NotFound(format!("the pruned leaf {leaf}").into())
                 }
-                Unheld::Missing(_) | Unheld::Foreign(_) | Unheld::Io(_) => {
+                LeafError::Missing(_) | LeafError::HashMismatch(_) | LeafError::Io(_) => {
                     Error::Internal(why.to_string())
                 }
             })
@@ -152,13 +154,13 @@ impl Ledger {
 
     /// Whether `node` sent this kind of report too recently. The rate limit stops a member from
     /// flooding the Raft log.
-    pub(crate) fn is_early(&self, node: NodeId, kind: &'static str) -> bool {
-        lock(&self.shared.told)
+    pub(crate) fn is_rate_limited(&self, node: NodeId, kind: &'static str) -> bool {
+        lock(&self.shared.last_report_at)
             .insert((node, kind), Instant::now())
-            .is_some_and(|last| last.elapsed() < PAUSE_MIN)
+            .is_some_and(|last| last.elapsed() < REPORT_INTERVAL_MIN)
     }
 
-    pub(crate) fn others(&self) -> Result<Vec<NodeId>, Error> {
+    pub(crate) fn other_members(&self) -> Result<Vec<NodeId>, Error> {
         let members = self.read(|view| view::present_members(view))?;
         Ok(members
             .iter()
@@ -168,36 +170,44 @@ impl Ledger {
     }
 
     /// Sends a request to a peer. Returns `None` on any failure, because all callers retry later.
-    pub(crate) async fn ask(&self, node: NodeId, message: &Message) -> Option<Reply> {
+    pub(crate) async fn call_peer(
+        &self,
+        node: NodeId,
+        message: &AuditPeerRequest,
+    ) -> Option<AuditPeerResponse> {
         let address = self.members.addresses.peer_address(node)?;
-        let request = [vec![LEDGER_PREFIX], trust::encode(message)].concat();
+        let request = [vec![AUDIT_MESSAGE_PREFIX], trust::encode(message)].concat();
         let until = Instant::now()
-            + if let Message::Leaves(_) = message { 10 * PATIENCE } else { PATIENCE };
+            + if let AuditPeerRequest::Leaves(_) = message {
+                10 * REQUEST_TIMEOUT
+            } else {
+                REQUEST_TIMEOUT
+            };
         let reply = self
             .members
             .peers
-            .call(node.0, &address, transport::Lane::Forward, request.into(), until)
+            .call(node.0, &address, transport::Channel::Forward, request.into(), until)
             .await;
         trust::decode(&reply.ok()?).ok()
     }
 
-    pub(crate) async fn ask_others(
+    pub(crate) async fn call_all_peers(
         &self,
-        message: &Message,
-    ) -> Result<Vec<(NodeId, Option<Reply>)>, Error> {
-        let ask = |node| async move { (node, self.ask(node, message).await) };
-        Ok(join_all(self.others()?.into_iter().map(ask)).await)
+        message: &AuditPeerRequest,
+    ) -> Result<Vec<(NodeId, Option<AuditPeerResponse>)>, Error> {
+        let call = |node| async move { (node, self.call_peer(node, message).await) };
+        Ok(join_all(self.other_members()?.into_iter().map(call)).await)
     }
 }
 
-impl fmt::Debug for Members {
+impl fmt::Debug for AuditPeers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("AuditPeers(..)")
     }
 }
 
-pub(crate) fn soon() -> Instant {
-    Instant::now() + PATIENCE
+pub(crate) fn commit_deadline() -> Instant {
+    Instant::now() + REQUEST_TIMEOUT
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -8,4 +8,4 @@ mod options;
 mod positions;
 mod secrets;
 
-pub(crate) use positions::Delivering;
+pub(crate) use positions::SinkPositions;

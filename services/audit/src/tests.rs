@@ -14,13 +14,13 @@ use std::time::Duration;
 use gateway::ClusterSettingsPatch;
 use model::AuditSettingsPatch;
 use model_types::Action;
-use outbound::Hosts;
-use pipeline::{Pipeline, Place};
+use outbound::AllowedHosts;
+use pipeline::{Pipeline, RequestTarget};
 use service_fixture::{Caller, TestNode, new_key};
 use tokio::time::Instant;
 
-use crate::checkpoints::Sealing;
-use crate::{AuditHandles, Ledger, Members, Options, Reader};
+use crate::checkpoints::CheckpointState;
+use crate::{AuditHandles, AuditOptions, AuditPeers, AuditReader, AuditService};
 
 /// A small audit log segment size, so that a few dozen requests fill several segments.
 const SEGMENT_LEAVES: u64 = 8;
@@ -29,7 +29,7 @@ const SEGMENT_LEAVES: u64 = 8;
 struct Fixture {
     /// A separate instance of the service. The test node's instance comes from the non-test build
     /// of this crate, whose private items are not accessible.
-    ledger: Ledger,
+    service: AuditService,
     node: TestNode,
 }
 
@@ -38,20 +38,20 @@ impl Fixture {
         Self::start_with(|_| {})
     }
 
-    fn start_with(configure: impl FnOnce(&mut Options)) -> Self {
+    fn start_with(configure: impl FnOnce(&mut AuditOptions)) -> Self {
         let node = TestNode::start_with(service_fixture::Options {
             segment_level: SEGMENT_LEAVES.ilog2(),
             ..service_fixture::Options::default()
         });
         node.root().create_key(new_key("k")).unwrap();
         let pinned = node.roster().pinned();
-        let members = Members {
+        let members = AuditPeers {
             peers: node.peers().clone(),
             addresses: node.roster().clone(),
             operators: Arc::new(move || pinned.clone()),
         };
-        let (folder, hosts) = (node.sink_folder(), Hosts(Some(Vec::new())));
-        let mut options = Options {
+        let (folder, hosts) = (node.sink_folder(), AllowedHosts(Some(Vec::new())));
+        let mut options = AuditOptions {
             bytes_max: None,
             folder,
             hosts,
@@ -63,12 +63,12 @@ impl Fixture {
         let Pipeline { local, requests, system, recorder, .. } = node.pipeline().clone();
         let handles =
             AuditHandles { local, requests, system, recorder, replica: node.replica().clone() };
-        let ledger = Ledger::new(handles, node.unwrapper().clone(), members, options);
-        Self { ledger, node }
+        let service = AuditService::new(handles, node.unwrapper().clone(), members, options);
+        Self { service, node }
     }
 
     fn size(&self) -> u64 {
-        self.ledger.log().unwrap().1.tree.size()
+        self.service.log().unwrap().1.tree.size()
     }
 
     /// Encrypts until the log has this many leaves.
@@ -78,27 +78,35 @@ impl Fixture {
         }
     }
 
-    fn reader(&self) -> Reader {
+    fn reader(&self) -> AuditReader {
         self.reader_for(&self.node.root())
     }
 
-    fn reader_for(&self, caller: &Caller<'_>) -> Reader {
-        self.ledger.reader(caller.invocation(Action::SearchAudit, Place::Widest.into())).unwrap()
+    fn reader_for(&self, caller: &Caller<'_>) -> AuditReader {
+        self.service
+            .reader(caller.request_context(Action::SearchAudit, RequestTarget::Widest.into()))
+            .unwrap()
     }
 
     /// Signs a checkpoint as a new leader does, regardless of the interval.
     fn sign_checkpoint(&self) {
-        self.node.block_on(self.ledger.seal(&mut Sealing::default())).unwrap();
+        self.node
+            .block_on(self.service.sign_checkpoint_if_due(&mut CheckpointState::default()))
+            .unwrap();
     }
 
     /// Makes the node cosign the newest checkpoint immediately, as if a caller had requested it.
     fn cosign_checkpoint(&self) {
-        self.ledger.hurry(true);
+        self.service.request_checkpoint(true);
         let mut last = Instant::now() - Duration::from_secs(1);
-        self.node.block_on(self.ledger.gather_cosignatures(&mut last)).unwrap();
+        self.node.block_on(self.service.gather_cosignatures(&mut last)).unwrap();
     }
 
-    fn update_settings(&self, audit: AuditSettingsPatch, consent: Option<pipeline::Consent>) {
+    fn update_settings(
+        &self,
+        audit: AuditSettingsPatch,
+        consent: Option<pipeline::OperatorConsent>,
+    ) {
         let audit = Some(audit);
         self.node.update_settings(ClusterSettingsPatch {
             audit,

@@ -6,38 +6,41 @@ use crypto::note::{Verifier, cosigner_vkey};
 use model::{SetWitnesses, Witness, view};
 use model_types::limits::{SINK_TEXT_MAX, WITNESSES_MAX};
 use outbound::Url;
-use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadSinks, Seen};
+use pipeline::{ChangeCluster, ChangeResponse, Error, ReadResponse, ReadSinks, RequestContext};
 
 use crate::messages::{self, WitnessConfig};
-use crate::peer_protocol::{Outside, Reports};
-use crate::service::{Ledger, lock};
+use crate::peer_protocol::{DeliveryTarget, MemberReports};
+use crate::service::{AuditService, lock};
 
-impl Ledger {
-    pub async fn witnesses(
+impl AuditService {
+    pub async fn list_witnesses(
         &self,
-        invocation: &mut Invocation,
-    ) -> Result<Seen<Vec<messages::Witness>>, Error> {
-        let Seen { index, .. } = self.requests.read::<ReadSinks, _>(invocation, |_| Ok(())).await?;
+        request: &mut RequestContext,
+    ) -> Result<ReadResponse<Vec<messages::Witness>>, Error> {
+        let ReadResponse { index, .. } =
+            self.requests.read::<ReadSinks, _>(request, |_| Ok(())).await?;
         self.log()?;
         let reports = lock(&self.shared.reports).clone();
-        Ok(Seen { value: self.shown_witnesses(&reports)?, index })
+        Ok(ReadResponse { value: self.render_witnesses(&reports)?, index })
     }
 
     /// Replaces the list of witnesses.
     pub async fn set_witnesses(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         new: &[WitnessConfig],
-    ) -> Result<Changed<Vec<messages::Witness>>, Error> {
-        let permit = self.requests.authorize::<ChangeCluster>(invocation).await?;
+    ) -> Result<ChangeResponse<Vec<messages::Witness>>, Error> {
+        let permit = self.requests.authorize::<ChangeCluster>(request).await?;
         self.log()?;
-        let done =
-            self.requests.commit(invocation, permit, SetWitnesses(self.checked(new)?)).await?;
-        let shown = self.shown_witnesses(&Reports::new())?;
-        Ok(done.map(|()| shown))
+        let done = self
+            .requests
+            .commit(request, permit, SetWitnesses(self.validate_witnesses(new)?))
+            .await?;
+        let rendered = self.render_witnesses(&MemberReports::new())?;
+        Ok(done.map(|()| rendered))
     }
 
-    fn checked(&self, new: &[WitnessConfig]) -> Result<Vec<Witness>, Error> {
+    fn validate_witnesses(&self, new: &[WitnessConfig]) -> Result<Vec<Witness>, Error> {
         if new.len() > WITNESSES_MAX {
             return Err(Error::Invalid(
                 format!("a cluster must have at most {WITNESSES_MAX} witnesses").into(),
@@ -83,19 +86,19 @@ impl Ledger {
         Ok(all)
     }
 
-    pub(crate) fn shown_witnesses(
+    pub(crate) fn render_witnesses(
         &self,
-        reports: &Reports,
+        reports: &MemberReports,
     ) -> Result<Vec<messages::Witness>, Error> {
         let all = self.read(|view| view::witnesses(view))?.into_iter();
-        let shown = all.map(|(Witness { name, url, vkey }, last)| messages::Witness {
-            failure: Outside::Witness(name.clone()).failure(reports),
+        let rendered = all.map(|(Witness { name, url, vkey }, last)| messages::Witness {
+            failure: DeliveryTarget::Witness(name.clone()).failure(reports),
             name,
             url,
             vkey,
             size: last.size,
             at: (last.size > 0).then_some(values::Time(last.at.0)),
         });
-        Ok(shown.collect())
+        Ok(rendered.collect())
     }
 }

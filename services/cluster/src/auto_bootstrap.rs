@@ -1,8 +1,8 @@
 //! Auto-bootstrap: nodes that list each other in their configuration create, join and rejoin a
 //! cluster without an operator.
 //!
-//! The nodes authenticate with a shared secret ([`Installation`]). [`Unattended`] decides which
-//! nodes a running cluster admits, and [`next`] decides what a node without a cluster does.
+//! The nodes authenticate with a shared secret ([`AutoBootstrap`]). [`AutoAdmission`] decides which
+//! nodes a running cluster admits, and [`next_bootstrap_step`] decides what a node without a cluster does.
 
 mod admission;
 mod config;
@@ -13,11 +13,15 @@ mod removal;
 mod scaling;
 mod takeover;
 
-pub use admission::{Granted, InstallationStatus, Unattended};
-pub use config::{Authorized, Expected, Installation, NoCharter, installation_token};
-pub use decision::{Step, Volume, next};
-pub use greeting::Candidate;
-pub(crate) use greeting::greeted;
-pub use removal::{Outcast, Outcasts};
-pub(crate) use scaling::Scaling;
-pub use takeover::{Introduction, Signed, Stewardship, Takeover, Unsigned};
+pub use admission::{AutoAdmission, AutoBootstrapStatus, GrantStatus};
+pub use config::{
+    AutoBootstrap, BootstrapConfigError, ExpectedMembers, OperatorAuthorization, auto_join_token_id,
+};
+pub use decision::{BootstrapStep, VolumeState, next_bootstrap_step};
+pub use greeting::GreetingServer;
+pub(crate) use greeting::handle_greeting;
+pub use removal::{RejoinReason, RemovalDetector};
+pub(crate) use scaling::ScaleDown;
+pub use takeover::{
+    ConnectionInfo, OperatorTakeover, TakeoverSignatures, TakeoverStatements, TakeoverStatus,
+};

@@ -5,7 +5,7 @@ mod folder;
 mod schedule;
 mod stream;
 
-pub use archives::Archive;
+pub use archives::AuditArchive;
 pub(crate) use schedule::ScheduledBackups;
-pub use schedule::{BackupView, Schedule};
-pub use stream::{Backup, Backups};
+pub use schedule::{BackupSchedule, BackupView};
+pub use stream::{BackupService, BackupStream};

@@ -1,7 +1,7 @@
 //! Bootstraps a cluster on its first node, on request over the admin socket.
 //!
 //! The operators' private keys are never on the node, so this takes two steps. [`prepare`] returns
-//! the statement for operators to sign. [`found`] then generates the contents of the first log
+//! the statement for operators to sign. [`plan_bootstrap`] then generates the contents of the first log
 //! entry: the first KEK epoch, the first member, the bootstrap token and the cluster CA. [`start`]
 //! commits that entry. No cluster state is persisted before then, so a failed bootstrap can be
 //! repeated.
@@ -12,21 +12,21 @@ use std::time::Duration;
 
 use hsm::{HsmError, Slot};
 use model::{
-    ACCESS_FORMAT, BeginAccess, Change, Command, EpochState, FORMAT_OLDEST, FOUNDING_FORMAT,
-    KekEpoch, Member, NewEpoch, Principal, RecordFounding, Standing, SwitchFormat, Token,
+    ACCESS_FORMAT, AUTO_BOOTSTRAP_FORMAT, BeginAccess, Change, Command, EpochState, FORMAT_OLDEST,
+    KekEpoch, Member, MembershipState, NewEpoch, Principal, RecordFounding, SwitchFormat, Token,
 };
 use model_types::{
     ClusterId, Epoch, KekId, KeyId, Lineage, MemberRole, Minting, NodeId, TokenRole,
 };
-use pipeline::{Minted, NoEntropy, Seams, mint};
+use pipeline::{EntropyError, Environment, MintedToken, mint};
 use raft_store::ProposeError;
 use thiserror::Error;
 use tokio::time::Instant;
-use trust::{Operators, Pinned, Refused, Signature, Statement};
+use trust::{MemberStatement, Operators, Signature, StatementError, TrustRoot};
 
-use crate::auto_bootstrap::{Installation, NoCharter};
-use crate::ca::{NoAuthority, make};
-use crate::membership::joining::Newcomer;
+use crate::auto_bootstrap::{AutoBootstrap, BootstrapConfigError};
+use crate::ca::{CaError, generate_ca};
+use crate::membership::joining::JoiningNode;
 
 /// The ID of the node that bootstraps a cluster.
 pub const FIRST_NODE: NodeId = NodeId(1);
@@ -37,17 +37,19 @@ pub enum InitError {
     #[error("HSM slot error: {0}")]
     Slot(#[from] HsmError),
     #[error("the operators: {0}")]
-    Operators(#[from] trust::NoOperators),
+    Operators(#[from] trust::OperatorSetError),
     #[error("the operators: {0}")]
-    Charter(#[from] NoCharter),
-    #[error("`format_max` must be at least {FOUNDING_FORMAT} to bootstrap a cluster automatically")]
+    Parameters(#[from] BootstrapConfigError),
+    #[error(
+        "`format_max` must be at least {AUTO_BOOTSTRAP_FORMAT} to bootstrap a cluster automatically"
+    )]
     OldFormat,
     #[error("the first member: {0}")]
-    Member(#[from] Refused),
+    Member(#[from] StatementError),
     #[error("the cluster's CA: {0}")]
-    Authority(#[from] NoAuthority),
+    Authority(#[from] CaError),
     #[error(transparent)]
-    Random(#[from] NoEntropy),
+    Random(#[from] EntropyError),
     #[error("the replica: {0}")]
     Replica(String),
     #[error("the cluster rejected its initialization: {0}")]
@@ -56,100 +58,105 @@ pub enum InitError {
 
 /// A bootstrap that is waiting for operators to sign `statement.to_bytes()`.
 #[derive(Clone, Debug)]
-pub struct Prepared {
+pub struct PreparedBootstrap {
     pub cluster: ClusterId,
-    pub statement: Statement,
+    pub statement: MemberStatement,
 }
 
 /// Everything needed to write a new cluster's first log entries.
-pub struct Founded {
+pub struct BootstrapPlan {
     pub cluster: ClusterId,
-    pub pinned: Pinned,
+    pub pinned: TrustRoot,
     pub member: Member,
     /// The bootstrap token, which has every role and is shown only once.
     pub token: String,
     pub authority_pem: String,
     initialise: Box<model::Initialise>,
     /// Further changes to commit after switching to the first node's state format.
-    then: Vec<Change>,
+    extra_changes: Vec<Change>,
 }
 
-impl std::fmt::Debug for Founded {
+impl std::fmt::Debug for BootstrapPlan {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Founded").field("cluster", &self.cluster).finish_non_exhaustive()
     }
 }
 
 /// Generates the node's keys in its HSM slot, and random lineage and cluster IDs.
-pub async fn prepare(seams: &Seams, slot: &Slot, me: &Newcomer) -> Result<Prepared, InitError> {
-    prepare_in(seams, slot, me, Lineage(seams.id()?)).await
+pub async fn prepare(
+    seams: &Environment,
+    slot: &Slot,
+    me: &JoiningNode,
+) -> Result<PreparedBootstrap, InitError> {
+    prepare_in(seams, slot, me, Lineage(seams.random_id()?)).await
 }
 
 async fn prepare_in(
-    seams: &Seams,
+    seams: &Environment,
     slot: &Slot,
-    me: &Newcomer,
+    me: &JoiningNode,
     lineage: Lineage,
-) -> Result<Prepared, InitError> {
+) -> Result<PreparedBootstrap, InitError> {
     let keys = slot.node_keys(&me.name).await?;
-    let statement = Statement {
+    let statement = MemberStatement {
         lineage,
         node: FIRST_NODE,
         name: me.name.clone(),
         enrolment: keys.enrolment_spki,
         identity: keys.identity_spki,
     };
-    Ok(Prepared { cluster: ClusterId(seams.id()?), statement })
+    Ok(PreparedBootstrap { cluster: ClusterId(seams.random_id()?), statement })
 }
 
 /// Generates the contents of the cluster's first log entry. `signatures` is the concatenation of
 /// the operators' 64-byte signatures over the prepared statement.
-pub async fn found(
-    seams: &Seams,
+pub async fn plan_bootstrap(
+    seams: &Environment,
     slot: &Slot,
-    me: &Newcomer,
-    prepared: &Prepared,
+    me: &JoiningNode,
+    prepared: &PreparedBootstrap,
     operators: Operators,
     signatures: &[u8],
-) -> Result<Founded, InitError> {
+) -> Result<BootstrapPlan, InitError> {
     operators.check()?;
-    let pinned = Pinned::first(prepared.statement.lineage, operators);
+    let pinned = TrustRoot::initial(prepared.statement.lineage, operators);
     let bytes = prepared.statement.to_bytes();
     let keys = &pinned.operators.keys;
-    let signatures = trust::attribute(keys, trust::signature::MEMBER, &bytes, signatures);
-    begin(seams, slot, me, prepared, pinned, signatures).await
+    let signatures = trust::identify_signers(keys, trust::signature::MEMBER, &bytes, signatures);
+    build_plan(seams, slot, me, prepared, pinned, signatures).await
 }
 
-/// Like [`found`], but needs no operator: the auto-bootstrap admission grant authorizes the first
+/// Like [`plan_bootstrap`], but needs no operator: the auto-bootstrap admission grant authorizes the first
 /// member and lets the others join immediately.
-pub async fn found_unattended(
+pub async fn plan_auto_bootstrap(
     slot: &Slot,
-    me: &Newcomer,
-    installation: &Installation,
-) -> Result<Founded, InitError> {
-    if me.format_max < FOUNDING_FORMAT {
+    me: &JoiningNode,
+    auto_bootstrap: &AutoBootstrap,
+) -> Result<BootstrapPlan, InitError> {
+    if me.format_max < AUTO_BOOTSTRAP_FORMAT {
         return Err(InitError::OldFormat);
     }
-    let seams = installation.seams();
-    let charter = installation.charter()?;
-    let prepared = prepare_in(seams, slot, me, charter.pinned.lineage).await?;
-    let signatures = charter.vouch(installation, &prepared.statement);
-    let mut founded = begin(seams, slot, me, &prepared, charter.pinned.clone(), signatures).await?;
-    let first_token = founded.initialise.token.id;
-    founded.then = vec![RecordFounding { first_token }.into()];
-    founded.then.extend(charter.admits(installation));
-    Ok(founded)
+    let seams = auto_bootstrap.seams();
+    let parameters = auto_bootstrap.bootstrap_parameters()?;
+    let prepared = prepare_in(seams, slot, me, parameters.pinned.lineage).await?;
+    let signatures = parameters.sign_first_member(auto_bootstrap, &prepared.statement);
+    let mut plan =
+        build_plan(seams, slot, me, &prepared, parameters.pinned.clone(), signatures).await?;
+    let first_token = plan.initialise.token.id;
+    plan.extra_changes = vec![RecordFounding { first_token }.into()];
+    plan.extra_changes.extend(parameters.grant_changes(auto_bootstrap));
+    Ok(plan)
 }
 
-async fn begin(
-    seams: &Seams,
+async fn build_plan(
+    seams: &Environment,
     slot: &Slot,
-    me: &Newcomer,
-    prepared: &Prepared,
-    pinned: Pinned,
+    me: &JoiningNode,
+    prepared: &PreparedBootstrap,
+    pinned: TrustRoot,
     signatures: Vec<Signature>,
-) -> Result<Founded, InitError> {
-    let Prepared { cluster, statement } = prepared;
+) -> Result<BootstrapPlan, InitError> {
+    let PreparedBootstrap { cluster, statement } = prepared;
     let now = seams.now();
     let member = Member {
         node: FIRST_NODE,
@@ -160,18 +167,18 @@ async fn begin(
         peer_address: me.peer_address.clone(),
         zone: me.zone.clone(),
         role: MemberRole::Voter,
-        standing: Standing::Admitted,
+        standing: MembershipState::Admitted,
         joined_at: now,
     };
     member.verified(&pinned)?;
 
     let epoch = first_epoch(seams, slot, statement).await?;
     let (token, text) = bootstrap_token(seams)?;
-    let ca = make(now)?;
+    let ca = generate_ca(now)?;
     let (authority, authority_key) = ca
-        .wrapped(slot, statement.lineage, &epoch, KeyId(seams.id()?))
+        .into_records(slot, statement.lineage, &epoch, KeyId(seams.random_id()?))
         .await
-        .map_err(NoAuthority::from)?;
+        .map_err(CaError::from)?;
     let authority_pem = authority.certificate_pem.clone();
     let initialise = model::Initialise {
         cluster: *cluster,
@@ -189,51 +196,51 @@ async fn begin(
         authority,
         authority_key,
     };
-    Ok(Founded {
+    Ok(BootstrapPlan {
         cluster: *cluster,
         pinned,
         member,
         token: text,
         authority_pem,
         initialise: Box::new(initialise),
-        then: Vec::new(),
+        extra_changes: Vec::new(),
     })
 }
 
 /// Commits the bootstrap entries to a newly created replica and switches it to the state format
 /// `format`.
 pub async fn start(
-    seams: &Seams,
+    seams: &Environment,
     replica: &Replica,
-    founded: &Founded,
+    plan: &BootstrapPlan,
     format: u16,
     minting: Minting,
     limit: Duration,
 ) -> Result<(), InitError> {
     let deadline = Instant::now() + limit;
     replica.initialise().await.map_err(|error| InitError::Replica(error.to_string()))?;
-    commit(seams, replica, founded.initialise.as_ref().clone().into(), deadline).await?;
+    commit(seams, replica, plan.initialise.as_ref().clone().into(), deadline).await?;
     if format > FORMAT_OLDEST {
         commit(seams, replica, SwitchFormat { to: format }.into(), deadline).await?;
     }
     if format >= ACCESS_FORMAT {
         commit(seams, replica, BeginAccess { minting }.into(), deadline).await?;
     }
-    for change in &founded.then {
+    for change in &plan.extra_changes {
         commit(seams, replica, change.clone(), deadline).await?;
     }
     Ok(())
 }
 
 async fn commit(
-    seams: &Seams,
+    seams: &Environment,
     replica: &Replica,
     change: Change,
     deadline: Instant,
 ) -> Result<(), InitError> {
     let command = Command {
         at: seams.now(),
-        operation: seams.operation()?,
+        operation: seams.new_operation_id()?,
         by: Principal::Cluster,
         idempotency: None,
         attribution: None,
@@ -254,17 +261,17 @@ async fn commit(
 /// Generates the first KEK, wrapped only to this node, and imports it into the HSM slot before
 /// anything depends on it.
 async fn first_epoch(
-    seams: &Seams,
+    seams: &Environment,
     slot: &Slot,
-    statement: &Statement,
+    statement: &MemberStatement,
 ) -> Result<KekEpoch, InitError> {
-    let kek = KekId(seams.id()?);
-    let made = slot.make_epoch(hsm::KekId(kek.0), vec![statement.enrolment.clone()]).await?;
+    let kek = KekId(seams.random_id()?);
+    let made = slot.generate_kek(hsm::KekId(kek.0), vec![statement.enrolment.clone()]).await?;
     let share =
         made.shares.into_iter().next().ok_or_else(|| {
             HsmError::Device("no wrapped KEK was returned for the recipient".into())
         })?;
-    slot.accept_share(hsm::KekId(kek.0), share.clone(), made.canary.clone()).await?;
+    slot.import_kek(hsm::KekId(kek.0), share.clone(), made.canary.clone()).await?;
     slot.set_canary(hsm::KekId(kek.0), made.canary.clone());
     Ok(KekEpoch {
         epoch: Epoch(1),
@@ -281,8 +288,8 @@ async fn first_epoch(
 
 /// Creates a cluster's first API token. Returns the record, which holds only a digest, and the text
 /// `sr.<id>.<secret>`, which is shown once.
-pub fn bootstrap_token(seams: &Seams) -> Result<(Token, String), NoEntropy> {
-    let Minted { id, text, digest } = mint(seams, "sr", "")?;
+pub fn bootstrap_token(seams: &Environment) -> Result<(Token, String), EntropyError> {
+    let MintedToken { id, text, digest } = mint(seams, "sr", "")?;
     let token = Token {
         id,
         name: "bootstrap".into(),
@@ -295,6 +302,6 @@ pub fn bootstrap_token(seams: &Seams) -> Result<(Token, String), NoEntropy> {
 }
 
 /// Generates a random cluster ID.
-pub fn new_cluster_id(seams: &Seams) -> Result<ClusterId, NoEntropy> {
-    seams.id().map(ClusterId)
+pub fn new_cluster_id(seams: &Environment) -> Result<ClusterId, EntropyError> {
+    seams.random_id().map(ClusterId)
 }

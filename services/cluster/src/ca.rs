@@ -6,10 +6,10 @@ mod name_validation;
 mod names;
 mod rotation;
 
-pub(crate) use authority::{NoAuthority, make};
+pub(crate) use authority::{CaError, generate_ca};
 #[cfg(test)]
 pub(crate) use certificates::names_in;
-pub use certificates::{CertificateOptions, Certificates, Issued};
-pub(crate) use name_validation::Vetting;
-pub use name_validation::{ApiProbe, Naming};
-pub use rotation::{Authorities, AuthorityView};
+pub use certificates::{CertificateManager, CertificateOptions, IssuedCertificate};
+pub(crate) use name_validation::NameValidator;
+pub use name_validation::{ApiProbe, CertificateNaming};
+pub use rotation::{AuthorityView, CaRotation};

@@ -8,52 +8,57 @@ use tokio::task::JoinHandle;
 use transport::Peers;
 use wrapping::Unwrapper;
 
-use crate::auto_bootstrap::{Outcasts, Scaling, Takeover, Unattended};
-use crate::backup::{Backups, Schedule, ScheduledBackups};
-use crate::ca::{Authorities, CertificateOptions, Certificates, Naming, Vetting};
-use crate::exposures::Exposures;
-use crate::formats::Formats;
-use crate::handles::{ClusterHandles, Handles};
-use crate::kek::{Damaged, Kek, Maker, Observer, Pace, Reconciler, Renewal, Rewrapper};
-use crate::leadership::{Fitness, Leadership, LogClock};
-use crate::membership::drain::Leaving;
-use crate::membership::joining::{
-    Admissions, Approvals, Challenges, JoinTokens, Places, Reception,
+use crate::auto_bootstrap::{AutoAdmission, OperatorTakeover, RemovalDetector, ScaleDown};
+use crate::backup::{BackupSchedule, BackupService, ScheduledBackups};
+use crate::ca::{
+    CaRotation, CertificateManager, CertificateNaming, CertificateOptions, NameValidator,
 };
-use crate::membership::members::Members;
+use crate::exposures::ExposureService;
+use crate::formats::FormatPoller;
+use crate::handles::{ClusterHandles, Handles};
+use crate::kek::{
+    BulkRotator, DamagedVersions, EpochGenerator, KekService, Reconciler, Rewrapper, StateObserver,
+    WrapRateLimiter,
+};
+use crate::leadership::{FitnessMonitor, Leadership, LogClock};
+use crate::membership::drain::DrainCoordinator;
+use crate::membership::joining::{
+    AdmissionHandler, JoinApprovals, JoinHandler, JoinTokens, ReplacementChecker, UnwrapChallenges,
+};
+use crate::membership::members::MemberService;
 use crate::membership::operators::OperatorRotation;
 use crate::membership::roster::Roster;
-use crate::peer::client::Messenger;
-use crate::peer::discovery::Whereabouts;
-use crate::peer::handler::Answering;
+use crate::peer::client::PeerClient;
+use crate::peer::discovery::AddressDiscovery;
+use crate::peer::handler::PeerHandler;
 use crate::peer::introduction::Introducer;
-use crate::peer::reporter::Reporter;
-use crate::peer::round_trips::RoundTrips;
-use crate::recovery_kits::Kits;
-use crate::settings::Settings;
-use crate::state::WholeState;
-use crate::status::condition::{Condition, Warnings};
+use crate::peer::reporter::MemberReporter;
+use crate::peer::round_trips::RoundTripMonitor;
+use crate::recovery_kits::RecoveryKits;
+use crate::settings::SettingsService;
+use crate::state::StateService;
+use crate::status::condition::{NodeCondition, Warnings};
 use crate::status::follow_ups::FollowUps;
-use crate::status::monitor::Monitor;
+use crate::status::monitor::MemberMonitor;
 use crate::status::outage::OutageReporter;
-use crate::status::overview::Overview;
-use crate::status::poller::Surveyor;
-use crate::token_cleanup::Expired;
-use crate::wake::Wake;
+use crate::status::overview::StatusService;
+use crate::status::poller::StatusPoller;
+use crate::token_cleanup::TokenSweeper;
+use crate::wake::ReconcilerWaker;
 
 /// Startup options for the background tasks.
 #[derive(Clone, Debug)]
-pub struct Options {
+pub struct TaskOptions {
     /// The upper bound of the Raft election timeout.
     pub election_max: Duration,
     /// Enables requesting the client-facing certificate from the cluster CA. `None` if the operator
     /// supplies a certificate.
     pub certificate: Option<CertificateOptions>,
     /// This node's backup schedule, if any.
-    pub schedule: Option<Schedule>,
+    pub schedule: Option<BackupSchedule>,
 }
 
-impl Default for Options {
+impl Default for TaskOptions {
     fn default() -> Self {
         Self { election_max: Duration::from_millis(400), certificate: None, schedule: None }
     }
@@ -63,48 +68,48 @@ impl Default for Options {
 #[derive(Clone, Debug)]
 pub struct ClusterServices {
     /// This node's health and readiness.
-    pub condition: Condition,
-    pub overview: Overview,
-    pub members: Members,
+    pub condition: NodeCondition,
+    pub overview: StatusService,
+    pub members: MemberService,
     pub join_tokens: JoinTokens,
-    pub approvals: Approvals,
+    pub approvals: JoinApprovals,
     pub leadership: Leadership,
-    pub leaving: Leaving,
-    pub kek: Kek,
-    pub exposures: Exposures,
-    pub kits: Kits,
+    pub drain: DrainCoordinator,
+    pub kek: KekService,
+    pub exposures: ExposureService,
+    pub kits: RecoveryKits,
     pub operators: OperatorRotation,
-    pub authorities: Authorities,
-    pub certificates: Certificates,
-    pub backups: Backups,
-    pub settings: Settings,
-    pub state: WholeState,
-    pub unattended: Unattended,
-    pub takeover: Takeover,
-    pub outcasts: Outcasts,
+    pub authorities: CaRotation,
+    pub certificates: CertificateManager,
+    pub backups: BackupService,
+    pub settings: SettingsService,
+    pub state: StateService,
+    pub auto_admission: AutoAdmission,
+    pub takeover: OperatorTakeover,
+    pub removal_detector: RemovalDetector,
     /// Handles RPCs from other nodes.
-    pub answering: Answering,
-    loops: Loops,
+    pub peer_handler: PeerHandler,
+    loops: BackgroundTasks,
 }
 
 /// Components that only the background tasks use.
 #[derive(Clone, Debug)]
-struct Loops {
+struct BackgroundTasks {
     handles: Handles,
     unwrapper: Unwrapper,
     peers: Peers,
     roster: Arc<Roster>,
-    messenger: Messenger,
-    reporter: Reporter,
-    surveyor: Surveyor,
-    formats: Formats,
-    observer: Observer,
-    maker: Maker,
-    damaged: Damaged,
+    peer_client: PeerClient,
+    reporter: MemberReporter,
+    status_poller: StatusPoller,
+    formats: FormatPoller,
+    observer: StateObserver,
+    generator: EpochGenerator,
+    damaged: DamagedVersions,
     scheduled: ScheduledBackups,
-    scaling: Scaling,
-    vetting: Vetting,
-    wake: Wake,
+    scaling: ScaleDown,
+    name_validator: NameValidator,
+    wake: ReconcilerWaker,
 }
 
 impl ClusterServices {
@@ -114,172 +119,183 @@ impl ClusterServices {
         peers: Peers,
         roster: Arc<Roster>,
         warnings: Warnings,
-        naming: Naming,
+        naming: CertificateNaming,
     ) -> Self {
         let handles = Arc::new(handles);
-        let wake = Wake::default();
+        let wake = ReconcilerWaker::default();
         handles.local.subscribe(Arc::new(wake.clone()));
-        let damaged = Damaged::default();
-        let condition = Condition::new(handles.clone(), unwrapper.clone(), warnings);
-        let messenger = Messenger::new(handles.clone(), peers.clone(), roster.clone());
-        let reporter = Reporter::new(handles.clone(), messenger.clone());
-        let surveyor = Surveyor::new(handles.clone(), messenger.clone(), condition.clone());
-        let leadership = Leadership::new(handles.clone(), surveyor.clone());
-        let unattended = Unattended::new(handles.clone(), peers.clone(), roster.clone());
-        let scaling = Scaling {
+        let damaged = DamagedVersions::default();
+        let condition = NodeCondition::new(handles.clone(), unwrapper.clone(), warnings);
+        let peer_client = PeerClient::new(handles.clone(), peers.clone(), roster.clone());
+        let reporter = MemberReporter::new(handles.clone(), peer_client.clone());
+        let status_poller =
+            StatusPoller::new(handles.clone(), peer_client.clone(), condition.clone());
+        let leadership = Leadership::new(handles.clone(), status_poller.clone());
+        let auto_admission = AutoAdmission::new(handles.clone(), peers.clone(), roster.clone());
+        let scaling = ScaleDown {
             handles: handles.clone(),
-            messenger: messenger.clone(),
-            surveyor: surveyor.clone(),
-            unattended: unattended.clone(),
+            peer_client: peer_client.clone(),
+            status_poller: status_poller.clone(),
+            auto_admission: auto_admission.clone(),
         };
-        let leaving = Leaving::new(
+        let leaving = DrainCoordinator::new(
             handles.clone(),
-            messenger.clone(),
+            peer_client.clone(),
             condition.clone(),
-            surveyor.clone(),
+            status_poller.clone(),
             leadership.clone(),
             scaling.clone(),
         );
 
-        let formats = Formats::new(handles.clone(), messenger.clone(), wake.clone());
-        let maker = Maker::new(handles.clone(), unwrapper.clone());
-        let observer = Observer::new(
+        let formats = FormatPoller::new(handles.clone(), peer_client.clone(), wake.clone());
+        let generator = EpochGenerator::new(handles.clone(), unwrapper.clone());
+        let observer = StateObserver::new(
             handles.clone(),
             unwrapper.clone(),
             roster.clone(),
             formats.clone(),
             damaged.clone(),
         );
-        let kek = Kek::new(handles.clone(), unwrapper.clone(), observer.clone(), maker.clone());
+        let kek = KekService::new(
+            handles.clone(),
+            unwrapper.clone(),
+            observer.clone(),
+            generator.clone(),
+        );
 
-        let takeover =
-            Takeover::new(handles.clone(), roster.clone(), messenger.clone(), unattended.clone());
-        let outcasts = Outcasts::new(
+        let takeover = OperatorTakeover::new(
+            handles.clone(),
+            roster.clone(),
+            peer_client.clone(),
+            auto_admission.clone(),
+        );
+        let outcasts = RemovalDetector::new(
             handles.clone(),
             unwrapper.clone(),
             peers.clone(),
             roster.clone(),
             condition.clone(),
-            unattended.clone(),
+            auto_admission.clone(),
         );
 
-        let whereabouts = Whereabouts::new(
+        let discovery = AddressDiscovery::new(
             handles.clone(),
             peers.clone(),
             roster.clone(),
-            messenger.clone(),
+            peer_client.clone(),
             condition.clone(),
         );
-        let places = Places {
+        let replacements = ReplacementChecker {
             handles: handles.clone(),
-            messenger: messenger.clone(),
-            surveyor: surveyor.clone(),
+            peer_client: peer_client.clone(),
+            status_poller: status_poller.clone(),
         };
-        let challenges = Challenges::new(handles.clone(), unwrapper.slot().clone(), roster.clone());
-        let admissions = Admissions {
+        let challenges =
+            UnwrapChallenges::new(handles.clone(), unwrapper.slot().clone(), roster.clone());
+        let admissions = AdmissionHandler {
             handles: handles.clone(),
             roster: roster.clone(),
-            unattended: unattended.clone(),
+            auto_admission: auto_admission.clone(),
             challenges,
-            places: places.clone(),
+            replacements: replacements.clone(),
         };
-        let reception = Reception {
+        let join_handler = JoinHandler {
             handles: handles.clone(),
             roster: roster.clone(),
-            messenger: messenger.clone(),
+            peer_client: peer_client.clone(),
             admissions: admissions.clone(),
-            unattended: unattended.clone(),
-            whereabouts: whereabouts.clone(),
+            auto_admission: auto_admission.clone(),
+            discovery: discovery.clone(),
             verifier: Arc::default(),
         };
-        let members = Members {
+        let members = MemberService {
             handles: handles.clone(),
-            surveyor: surveyor.clone(),
+            status_poller: status_poller.clone(),
             leadership: leadership.clone(),
-            unattended: unattended.clone(),
+            auto_admission: auto_admission.clone(),
         };
 
-        let vetting = Vetting {
+        let name_validator = NameValidator {
             handles: handles.clone(),
             roster: roster.clone(),
-            unattended: unattended.clone(),
-            whereabouts: whereabouts.clone(),
+            auto_admission: auto_admission.clone(),
+            discovery: discovery.clone(),
             naming,
         };
-        let certificates = Certificates::new(
+        let certificates = CertificateManager::new(
             handles.clone(),
             unwrapper.clone(),
-            messenger.clone(),
+            peer_client.clone(),
             condition.clone(),
-            vetting.clone(),
+            name_validator.clone(),
         );
-        let backups = Backups::new(handles.clone(), messenger.clone(), condition.clone());
+        let backups = BackupService::new(handles.clone(), peer_client.clone(), condition.clone());
         let scheduled = ScheduledBackups::new(
             handles.clone(),
-            messenger.clone(),
+            peer_client.clone(),
             condition.clone(),
             backups.clone(),
         );
-        let overview = Overview {
+        let overview = StatusService {
             follow_ups: FollowUps::new(handles.clone()),
             handles: handles.clone(),
             roster: roster.clone(),
-            surveyor: surveyor.clone(),
+            status_poller: status_poller.clone(),
             formats: formats.clone(),
             damaged: damaged.clone(),
-            leaving: leaving.clone(),
+            drain: leaving.clone(),
             backups: scheduled.clone(),
-            unattended: unattended.clone(),
+            auto_admission: auto_admission.clone(),
         };
-        let answering = Answering {
+        let answering = PeerHandler {
             handles: handles.clone(),
             condition: condition.clone(),
             reporter: reporter.clone(),
             certificates: certificates.clone(),
             admissions,
-            reception,
+            join_handler,
             backups: scheduled.clone(),
-            leaving: leaving.clone(),
+            drain: leaving.clone(),
             takeover: takeover.clone(),
-            unattended: unattended.clone(),
-            whereabouts,
+            auto_admission: auto_admission.clone(),
+            discovery,
         };
         Self {
             condition,
             overview,
             members,
             join_tokens: JoinTokens::new(handles.clone(), roster.clone()),
-            approvals: Approvals::new(handles.clone(), roster.clone(), places),
+            approvals: JoinApprovals::new(handles.clone(), roster.clone(), replacements),
             leadership,
-            leaving,
+            drain: leaving,
             kek,
-            exposures: Exposures::new(handles.clone()),
-            kits: Kits::new(handles.clone(), roster.clone()),
+            exposures: ExposureService::new(handles.clone()),
+            kits: RecoveryKits::new(handles.clone(), roster.clone()),
             operators: OperatorRotation::new(handles.clone(), roster.clone()),
-            authorities: Authorities::new(handles.clone(), unwrapper.clone()),
+            authorities: CaRotation::new(handles.clone(), unwrapper.clone()),
             certificates,
             backups,
-            settings: Settings::new(handles.clone(), roster.clone(), vetting.clone()),
-            state: WholeState::new(handles.clone()),
-            unattended,
+            settings: SettingsService::new(handles.clone(), roster.clone(), name_validator.clone()),
+            state: StateService::new(handles.clone()),
+            auto_admission,
             takeover,
-            outcasts,
-            answering,
-            loops: Loops {
+            removal_detector: outcasts,
+            peer_handler: answering,
+            loops: BackgroundTasks {
                 handles,
                 unwrapper,
                 peers,
                 roster,
-                messenger,
+                peer_client,
                 reporter,
-                surveyor,
+                status_poller,
                 formats,
                 observer,
-                maker,
+                generator,
                 damaged,
                 scheduled,
                 scaling,
-                vetting,
+                name_validator,
                 wake,
             },
         }
@@ -287,14 +303,22 @@ impl ClusterServices {
 
     /// Starts the background tasks, which run until `stop` becomes `true`. They can be cancelled at
     /// any await point, because all their progress is recorded in the replicated state.
-    pub fn run(&self, options: &Options, stop: &watch::Receiver<bool>) -> Vec<JoinHandle<()>> {
-        let Loops { handles, unwrapper, peers, roster, messenger, surveyor, wake, .. } =
-            self.loops.clone();
+    pub fn run(&self, options: &TaskOptions, stop: &watch::Receiver<bool>) -> Vec<JoinHandle<()>> {
+        let BackgroundTasks {
+            handles,
+            unwrapper,
+            peers,
+            roster,
+            peer_client,
+            status_poller,
+            wake,
+            ..
+        } = self.loops.clone();
         roster.attach(handles.replica.state());
         if let Some(schedule) = &options.schedule {
             self.loops.scheduled.configure(schedule.clone());
         }
-        let pace = Pace::new(handles.clone());
+        let rate_limiter = WrapRateLimiter::new(handles.clone());
         let reconciler = Reconciler {
             handles: handles.clone(),
             unwrapper: unwrapper.clone(),
@@ -302,14 +326,14 @@ impl ClusterServices {
             reporter: self.loops.reporter.clone(),
             leadership: self.leadership.clone(),
             observer: self.loops.observer.clone(),
-            maker: self.loops.maker.clone(),
+            generator: self.loops.generator.clone(),
             rewrapper: Rewrapper::new(
                 handles.clone(),
                 unwrapper.clone(),
-                pace.clone(),
+                rate_limiter.clone(),
                 self.loops.damaged.clone(),
             ),
-            renewal: Renewal::new(handles.clone(), unwrapper.clone(), pace),
+            rotator: BulkRotator::new(handles.clone(), unwrapper.clone(), rate_limiter),
             wake: wake.clone(),
         };
         let introducer = Introducer::new(
@@ -317,9 +341,9 @@ impl ClusterServices {
             peers.clone(),
             roster,
             unwrapper.clone(),
-            self.answering.whereabouts.clone(),
+            self.peer_handler.discovery.clone(),
         );
-        let fitness = Fitness::new(
+        let fitness = FitnessMonitor::new(
             handles.clone(),
             unwrapper,
             self.condition.clone(),
@@ -330,47 +354,55 @@ impl ClusterServices {
         );
         // Two round trips, for a vote and the first heartbeat, must fit within the election
         // timeout.
-        let fitting = options.election_max * 2 / 5;
+        let max_round_trip = options.election_max * 2 / 5;
         let warnings = self.condition.warnings().clone();
-        let round_trips = RoundTrips::new(messenger.clone(), warnings.clone(), fitting);
+        let round_trips =
+            RoundTripMonitor::new(peer_client.clone(), warnings.clone(), max_round_trip);
         let leadership = self.leadership.clone();
-        let log_clock = LogClock::new(handles.clone(), messenger.clone(), leadership, warnings);
-        let monitor = Monitor { handles: handles.clone(), surveyor: surveyor.clone(), round_trips };
+        let log_clock = LogClock::new(handles.clone(), peer_client.clone(), leadership, warnings);
+        let monitor = MemberMonitor {
+            handles: handles.clone(),
+            status_poller: status_poller.clone(),
+            round_trips,
+        };
         let outages = OutageReporter {
             handles: handles.clone(),
             roster: self.loops.roster.clone(),
-            surveyor,
+            status_poller,
             condition: self.condition.clone(),
         };
-        let expired = Expired::new(handles);
+        let expired = TokenSweeper::new(handles);
         let mut tasks = vec![
-            tokio::spawn(until(stop, reconciler.keep())),
-            tokio::spawn(until(stop, self.overview.follow_ups.clone().publish_metric())),
-            tokio::spawn(until(stop, fitness.keep())),
-            tokio::spawn(until(stop, log_clock.keep())),
-            tokio::spawn(until(stop, self.condition.clone().warn_of_doubts())),
-            tokio::spawn(until(stop, self.loops.vetting.clone().begin())),
-            tokio::spawn(until(stop, expired.keep())),
-            tokio::spawn(until(stop, introducer.keep())),
-            tokio::spawn(until(stop, self.loops.formats.clone().watch())),
-            tokio::spawn(until(stop, self.authorities.clone().keep())),
-            tokio::spawn(until(stop, self.loops.scheduled.clone().keep())),
-            tokio::spawn(until(stop, self.loops.scheduled.clone().watch_folder())),
-            tokio::spawn(until(stop, self.loops.scaling.clone().keep())),
-            tokio::spawn(until(stop, monitor.keep())),
-            tokio::spawn(until(stop, outages.run())),
-            tokio::spawn(until(stop, self.takeover.clone().claim_first_token())),
+            tokio::spawn(until_stopped(stop, reconciler.run())),
+            tokio::spawn(until_stopped(stop, self.overview.follow_ups.clone().publish_metric())),
+            tokio::spawn(until_stopped(stop, fitness.run())),
+            tokio::spawn(until_stopped(stop, log_clock.run())),
+            tokio::spawn(until_stopped(stop, self.condition.clone().warn_while_fenced())),
+            tokio::spawn(until_stopped(
+                stop,
+                self.loops.name_validator.clone().wait_for_allowlist(),
+            )),
+            tokio::spawn(until_stopped(stop, expired.run())),
+            tokio::spawn(until_stopped(stop, introducer.run())),
+            tokio::spawn(until_stopped(stop, self.loops.formats.clone().watch())),
+            tokio::spawn(until_stopped(stop, self.authorities.clone().run())),
+            tokio::spawn(until_stopped(stop, self.loops.scheduled.clone().run())),
+            tokio::spawn(until_stopped(stop, self.loops.scheduled.clone().watch_folder())),
+            tokio::spawn(until_stopped(stop, self.loops.scaling.clone().run())),
+            tokio::spawn(until_stopped(stop, monitor.run())),
+            tokio::spawn(until_stopped(stop, outages.run())),
+            tokio::spawn(until_stopped(stop, self.takeover.clone().claim_first_token())),
         ];
         if let Some(certificate) = &options.certificate {
-            self.certificates.expect(certificate.current_pem.as_deref());
+            self.certificates.check_initial_certificate(certificate.current_pem.as_deref());
             let renew = self.certificates.clone().renew(certificate.clone());
-            tasks.push(tokio::spawn(until(stop, renew)));
+            tasks.push(tokio::spawn(until_stopped(stop, renew)));
         }
         tasks
     }
 }
 
-pub(crate) fn until(
+pub(crate) fn until_stopped(
     stop: &watch::Receiver<bool>,
     work: impl Future<Output = ()> + Send + 'static,
 ) -> impl Future<Output = ()> + Send + 'static {

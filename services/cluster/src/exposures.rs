@@ -2,14 +2,14 @@
 
 use model::{Exposure, Key, KeyState, view};
 use model_types::{KeyId, NodeId, Version};
-use pipeline::{Error, Invocation, Page, ReadCluster, Seen};
+use pipeline::{Error, Page, ReadCluster, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 
 use crate::handles::Handles;
 
 /// Serves queries about key versions exposed by a lost HSM.
 #[derive(Clone, Debug)]
-pub struct Exposures {
+pub struct ExposureService {
     handles: Handles,
 }
 
@@ -29,7 +29,7 @@ pub struct ExposedVersion {
     pub state: KeyState,
 }
 
-impl Exposures {
+impl ExposureService {
     pub(crate) fn new(handles: Handles) -> Self {
         Self { handles }
     }
@@ -38,11 +38,11 @@ impl Exposures {
     /// rewrapped during pagination may appear twice, but none is skipped.
     pub async fn versions(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         node: NodeId,
         page: Page,
-    ) -> Result<Seen<(Vec<ExposedVersion>, Option<String>)>, Error> {
-        let after = page.after.as_deref().map(place).transpose()?;
+    ) -> Result<ReadResponse<(Vec<ExposedVersion>, Option<String>)>, Error> {
+        let after = page.after.as_deref().map(parse_page_token).transpose()?;
         self.handles
             .requests
             .read::<ReadCluster, _>(invocation, |view| {
@@ -54,12 +54,12 @@ impl Exposures {
                 let mut found = view::exposed(view, exposure, after, page.size + 1)?;
                 let more = found.len() > page.size;
                 found.truncate(page.size);
-                let next = found.last().filter(|_| more).map(text);
+                let next = found.last().filter(|_| more).map(encode_page_token);
                 let mut versions = Vec::with_capacity(found.len());
-                for view::ExposedPlace { key, version, .. } in found {
+                for view::ExposureCursor { key, version, .. } in found {
                     let known = view::key_by_id(view, key)?.zip(view::version(view, key, version)?);
-                    if let Some((key, held)) = known {
-                        versions.push(ExposedVersion { key, version, state: held.state });
+                    if let Some((key, record)) = known {
+                        versions.push(ExposedVersion { key, version, state: record.state });
                     }
                 }
                 Ok((versions, next))
@@ -69,12 +69,12 @@ impl Exposures {
 }
 
 /// Encodes the position of a page's last item as a page token.
-fn text(place: &view::ExposedPlace) -> String {
+fn encode_page_token(place: &view::ExposureCursor) -> String {
     let under = place.under.map_or_else(|| "-".to_owned(), |epoch| epoch.to_string());
     format!("{under}/{}/{}", place.key, place.version)
 }
 
-fn place(text: &str) -> Result<view::ExposedPlace, Error> {
+fn parse_page_token(text: &str) -> Result<view::ExposureCursor, Error> {
     let parts = || {
         let (under, rest) = text.split_once('/')?;
         let (key, version) = rest.split_once('/')?;
@@ -83,7 +83,7 @@ fn place(text: &str) -> Result<view::ExposedPlace, Error> {
             epoch => Some(model_types::Epoch(epoch.parse().ok()?)),
         };
         let version = Version(version.parse().ok()?);
-        Some(view::ExposedPlace { under, key: KeyId::parse(key)?, version })
+        Some(view::ExposureCursor { under, key: KeyId::parse(key)?, version })
     };
     parts().ok_or_else(|| {
         Error::Invalid("`page_token` must come from a previous page of this list".into())

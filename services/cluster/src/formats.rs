@@ -12,37 +12,37 @@ use std::time::Duration;
 use model::{FORMAT_OLDEST, view};
 use model_types::NodeId;
 use serde::{Deserialize, Serialize};
-use transport::{CallError, Refusal};
+use transport::{CallError, PeerRejection};
 
 use crate::handles::Handles;
 use crate::lock::lock;
-use crate::peer::client::Messenger;
-use crate::protocol::{Message, Reply};
-use crate::wake::Wake;
+use crate::peer::client::PeerClient;
+use crate::protocol::{MemberRequest, MemberResponse};
+use crate::wake::ReconcilerWaker;
 
-const LOOK: Duration = Duration::from_millis(500);
-const CALL: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Tracks the state formats that members support. Clones share state.
 #[derive(Clone, Debug)]
-pub(crate) struct Formats {
+pub(crate) struct FormatPoller {
     handles: Handles,
-    messenger: Messenger,
-    wake: Wake,
+    peer_client: PeerClient,
+    wake: ReconcilerWaker,
     /// The newest state format that each member supports. Empty unless an upgrade is pending.
-    heard: Arc<Mutex<BTreeMap<NodeId, u16>>>,
+    supported: Arc<Mutex<BTreeMap<NodeId, u16>>>,
 }
 
 /// A pending switch to a newer state format, and the members that block it, if any.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct FormatSwitch {
     pub to: u16,
-    pub waits_for: Vec<(NodeId, Holdup)>,
+    pub waits_for: Vec<(NodeId, UpgradeBlocker)>,
 }
 
 /// Why a member blocks the switch to a newer state format.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub enum Holdup {
+pub enum UpgradeBlocker {
     /// The member is unreachable, so its supported format is unknown.
     Absent,
     /// The member runs an older release or is configured with a lower `format_max`.
@@ -51,26 +51,26 @@ pub enum Holdup {
 
 /// If any member supports a newer state format than the current one, returns that format and the
 /// members that block the switch.
-pub(crate) fn held_up(
+pub(crate) fn pending_switch(
     in_force: u16,
     members: impl Iterator<Item = NodeId>,
-    heard: &BTreeMap<NodeId, u16>,
+    supported: &BTreeMap<NodeId, u16>,
 ) -> Option<FormatSwitch> {
-    let to = heard.values().copied().max().filter(|to| *to > in_force)?;
-    let holdup = |node: NodeId| match heard.get(&node) {
-        None => Some((node, Holdup::Absent)),
-        Some(most) => (*most < to).then_some((node, Holdup::ReadsOlder)),
+    let to = supported.values().copied().max().filter(|to| *to > in_force)?;
+    let holdup = |node: NodeId| match supported.get(&node) {
+        None => Some((node, UpgradeBlocker::Absent)),
+        Some(most) => (*most < to).then_some((node, UpgradeBlocker::ReadsOlder)),
     };
     Some(FormatSwitch { to, waits_for: members.filter_map(holdup).collect() })
 }
 
-impl Formats {
-    pub(crate) fn new(handles: Handles, messenger: Messenger, wake: Wake) -> Self {
-        Self { handles, messenger, wake, heard: Arc::default() }
+impl FormatPoller {
+    pub(crate) fn new(handles: Handles, peer_client: PeerClient, wake: ReconcilerWaker) -> Self {
+        Self { handles, peer_client, wake, supported: Arc::default() }
     }
 
-    pub(crate) fn heard(&self) -> BTreeMap<NodeId, u16> {
-        lock(&self.heard).clone()
+    pub(crate) fn supported(&self) -> BTreeMap<NodeId, u16> {
+        lock(&self.supported).clone()
     }
 
     /// Background task that polls the members while this node is the leader and supports a newer
@@ -79,27 +79,27 @@ impl Formats {
         loop {
             let format = self.handles.local.read(|view| view::cluster(view));
             let behind = |format| format < self.handles.local.node().format_max;
-            let heard = match format {
+            let supported = match format {
                 Ok(Some(cluster)) if self.handles.local.is_leader() && behind(cluster.format) => {
-                    self.ask(CALL).await
+                    self.poll(RPC_TIMEOUT).await
                 }
                 Ok(_) | Err(_) => BTreeMap::new(),
             };
-            let before = std::mem::replace(&mut *lock(&self.heard), heard.clone());
-            if before != heard {
-                self.wake.call();
+            let before = std::mem::replace(&mut *lock(&self.supported), supported.clone());
+            if before != supported {
+                self.wake.notify();
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    pub(crate) async fn ask(&self, limit: Duration) -> BTreeMap<NodeId, u16> {
+    pub(crate) async fn poll(&self, limit: Duration) -> BTreeMap<NodeId, u16> {
         let mut formats =
             BTreeMap::from([(self.handles.local.node_id(), self.handles.local.node().format_max)]);
-        for (node, answer) in self.messenger.ask_others(|| Message::Format, limit).await {
+        for (node, answer) in self.peer_client.broadcast(|| MemberRequest::Format, limit).await {
             let most = match answer {
-                Ok(Reply::Format { most }) => most,
-                Err(CallError::Refused(Refusal::Invalid(_))) => FORMAT_OLDEST,
+                Ok(MemberResponse::Format { most }) => most,
+                Err(CallError::Rejected(PeerRejection::Invalid(_))) => FORMAT_OLDEST,
                 Ok(_) | Err(_) => continue,
             };
             formats.insert(node, most);
@@ -113,18 +113,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_holds_a_format_up_is_named() {
+    fn members_blocking_a_format_switch_are_listed() {
         let members = || [1, 2, 3].map(NodeId).into_iter();
-        let heard = |list: &[(u64, u16)]| -> BTreeMap<NodeId, u16> {
+        let supported = |list: &[(u64, u16)]| -> BTreeMap<NodeId, u16> {
             list.iter().map(|(node, most)| (NodeId(*node), *most)).collect()
         };
-        let all = heard(&[(1, 2), (2, 2), (3, 2)]);
-        assert_eq!(held_up(2, members(), &all), None, "there is nothing newer");
+        let all = supported(&[(1, 2), (2, 2), (3, 2)]);
+        assert_eq!(pending_switch(2, members(), &all), None, "there is nothing newer");
         let next = FormatSwitch { to: 2, waits_for: Vec::new() };
-        assert_eq!(held_up(1, members(), &all), Some(next), "nobody holds it up");
-        let waits_for = vec![(NodeId(2), Holdup::ReadsOlder), (NodeId(3), Holdup::Absent)];
-        let held = held_up(1, members(), &heard(&[(1, 2), (2, 1)]));
+        assert_eq!(pending_switch(1, members(), &all), Some(next), "nobody holds it up");
+        let waits_for =
+            vec![(NodeId(2), UpgradeBlocker::ReadsOlder), (NodeId(3), UpgradeBlocker::Absent)];
+        let held = pending_switch(1, members(), &supported(&[(1, 2), (2, 1)]));
         assert_eq!(held, Some(FormatSwitch { to: 2, waits_for }));
-        assert_eq!(held_up(1, members(), &heard(&[(1, 1), (2, 1)])), None);
+        assert_eq!(pending_switch(1, members(), &supported(&[(1, 1), (2, 1)])), None);
     }
 }

@@ -2,7 +2,7 @@
 //! every HSM.
 //!
 //! All KEK changes use one reconciliation loop. Each node reads the replicated state, its HSM slot
-//! and the Raft membership ([`Observer`]), computes `next_steps`, and executes them
+//! and the Raft membership ([`StateObserver`]), computes `next_steps`, and executes them
 //! ([`Reconciler`]). No plan is kept in memory, so a new leader resumes from the replicated state.
 
 mod bulk_rotation;
@@ -19,46 +19,49 @@ mod steps;
 mod succession;
 mod verified_kits;
 
-pub(crate) use bulk_rotation::Renewal;
-pub(crate) use damaged::Damaged;
-pub(crate) use generator::Maker;
-pub(crate) use observer::Observer;
-pub use outgoing::Outgoing;
-pub(crate) use outgoing::{Departing, departing, outgoing};
-pub(crate) use rate_limit::Pace;
+pub(crate) use bulk_rotation::BulkRotator;
+pub(crate) use damaged::DamagedVersions;
+pub(crate) use generator::EpochGenerator;
+pub(crate) use observer::StateObserver;
+pub use outgoing::OutgoingEpoch;
+pub(crate) use outgoing::{OldEpoch, departing, outgoing};
+pub(crate) use rate_limit::WrapRateLimiter;
 pub(crate) use reconciler::Reconciler;
 pub(crate) use rewrap::Rewrapper;
 pub use verified_kits::KitSummary;
 pub(crate) use verified_kits::{check_kit, kit_summaries};
 
 use model::{KekEpoch, ProposeEpoch, ProposeEscrowedEpoch};
-use pipeline::{ChangeCluster, Changed, Error, Invocation};
+use pipeline::{ChangeCluster, ChangeResponse, Error, RequestContext};
 use wrapping::Unwrapper;
 
 use crate::handles::Handles;
 
 /// Handles operator requests to rotate the KEK.
 #[derive(Clone, Debug)]
-pub struct Kek {
+pub struct KekService {
     handles: Handles,
     unwrapper: Unwrapper,
-    observer: Observer,
-    maker: Maker,
+    observer: StateObserver,
+    generator: EpochGenerator,
 }
 
-impl Kek {
+impl KekService {
     pub(crate) fn new(
         handles: Handles,
         unwrapper: Unwrapper,
-        observer: Observer,
-        maker: Maker,
+        observer: StateObserver,
+        generator: EpochGenerator,
     ) -> Self {
-        Self { handles, unwrapper, observer, maker }
+        Self { handles, unwrapper, observer, generator }
     }
 
     /// Starts a KEK rotation. The new KEK is distributed to every HSM, and all keys are then
     /// rewrapped under it.
-    pub async fn rotate(&self, invocation: &mut Invocation) -> Result<Changed<KekEpoch>, Error> {
+    pub async fn rotate(
+        &self,
+        invocation: &mut RequestContext,
+    ) -> Result<ChangeResponse<KekEpoch>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         if !self.unwrapper.is_healthy() {
             return Err(Error::HsmUnavailable);
@@ -67,7 +70,7 @@ impl Kek {
             return Err(Error::DryRun);
         }
         let facts = self.observer.gather().await?.ok_or(Error::NotLeader { leader: None })?;
-        let (epoch, escrow) = self.maker.make(&facts).await?;
+        let (epoch, escrow) = self.generator.generate(&facts).await?;
         let done = if escrow.is_empty() {
             self.handles.requests.commit(invocation, permit, ProposeEpoch(epoch)).await?
         } else {

@@ -4,42 +4,42 @@ mod clock_skew;
 mod fitness;
 mod log_clock;
 
-pub(crate) use fitness::Fitness;
+pub(crate) use fitness::FitnessMonitor;
 pub(crate) use log_clock::LogClock;
 
 use std::time::Duration;
 
-use model::{Standing, view};
+use model::{MembershipState, view};
 use model_types::NodeId;
-use pipeline::{ChangeCluster, Error, Invocation, Seen, Sight};
+use pipeline::{AuthorizationContext, ChangeCluster, Error, ReadResponse, RequestContext};
 use raft_store::TransferError;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use self::clock_skew::Clocks;
+use self::clock_skew::SkewDetector;
 use crate::handles::Handles;
 use crate::protocol::{NodeStatus, Phase};
 use crate::status::lag::is_caught_up;
-use crate::status::poller::{Silence, Surveyor};
+use crate::status::poller::{PollError, StatusPoller};
 
-const HAND_OVER: Duration = Duration::from_secs(3);
-const TRANSFER: Duration = Duration::from_secs(5);
+const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Transfers leadership to the most suitable voter.
 #[derive(Clone, Debug)]
 pub struct Leadership {
     handles: Handles,
-    surveyor: Surveyor,
-    clocks: Clocks,
+    status_poller: StatusPoller,
+    clocks: SkewDetector,
 }
 
 impl Leadership {
-    pub(crate) fn new(handles: Handles, surveyor: Surveyor) -> Self {
-        Self { handles, surveyor, clocks: Clocks::default() }
+    pub(crate) fn new(handles: Handles, status_poller: StatusPoller) -> Self {
+        Self { handles, status_poller, clocks: SkewDetector::default() }
     }
 
     /// Returns whether this node is the Raft leader.
-    pub fn is_here(&self) -> bool {
+    pub fn is_leader(&self) -> bool {
         self.handles.local.is_leader()
     }
 
@@ -51,10 +51,10 @@ impl Leadership {
     /// Transfers leadership to `to`, or to the most suitable voter if `to` is `None`.
     pub async fn transfer(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         to: Option<NodeId>,
-    ) -> Result<Seen<NodeId>, Error> {
-        let find = |view: &Sight<'_>| match to {
+    ) -> Result<ReadResponse<NodeId>, Error> {
+        let find = |view: &AuthorizationContext<'_>| match to {
             Some(node) => view::member(view, node)?
                 .map(|member| Some(member.standing))
                 .ok_or_else(|| Error::NotFound(format!("node {node}").into())),
@@ -66,11 +66,11 @@ impl Leadership {
         }
         let to = match to {
             Some(node) if node == self.handles.local.node_id() => {
-                return Ok(Seen { value: node, index: seen.index });
+                return Ok(ReadResponse { value: node, index: seen.index });
             }
             Some(node) => {
-                let status = self.surveyor.statuses().await.remove(&node);
-                if let Some(why) = unfit(seen.value, status) {
+                let status = self.status_poller.statuses().await.remove(&node);
+                if let Some(why) = unfit_reason(seen.value, status) {
                     return Err(Error::WrongState(
                         format!("node {node} cannot lead: {why}").into(),
                     ));
@@ -83,8 +83,8 @@ impl Leadership {
                 )
             })?,
         };
-        self.yield_to(to, invocation.deadline.min(Instant::now() + TRANSFER)).await?;
-        Ok(Seen { value: to, index: seen.index })
+        self.yield_to(to, invocation.deadline.min(Instant::now() + TRANSFER_TIMEOUT)).await?;
+        Ok(ReadResponse { value: to, index: seen.index })
     }
 
     /// Transfers leadership to `node`, and converts a failure into an error for the caller.
@@ -110,7 +110,7 @@ impl Leadership {
     /// Transfers leadership to a voter whose status is unknown. A leader with a failed HSM may be
     /// unable to open connections to poll its peers, while its existing Raft connections still
     /// work. Any other voter is then a better leader.
-    pub(crate) async fn hand_over_unasked(&self) -> Option<NodeId> {
+    pub(crate) async fn hand_over_without_status(&self) -> Option<NodeId> {
         let node = self.successor(|_, seen| seen.is_none()).await?;
         self.hand_over_to(node).await
     }
@@ -119,7 +119,7 @@ impl Leadership {
     /// clock is skewed.
     async fn hand_over_to_right_clock(&self) -> Option<NodeId> {
         let suits = |node, seen: Option<&NodeStatus>| {
-            !self.clocks.is_wrong(node) && seen.is_some_and(|seen| seen.fit)
+            !self.clocks.is_skewed(node) && seen.is_some_and(|seen| seen.fit)
         };
         let node = self.successor(suits).await?;
         self.hand_over_to(node).await
@@ -127,7 +127,7 @@ impl Leadership {
 
     pub(crate) async fn hand_over_to(&self, node: NodeId) -> Option<NodeId> {
         tracing::info!(to = node.0, "this node hands the leadership over");
-        let deadline = Instant::now() + HAND_OVER;
+        let deadline = Instant::now() + HAND_OVER_TIMEOUT;
         match self.handles.replica.transfer_leader(node, deadline).await {
             Ok(()) => Some(node),
             Err(TransferError::NotLeader { leader: Some(other) }) => Some(other),
@@ -149,7 +149,7 @@ impl Leadership {
     ) -> Option<NodeId> {
         let status = self.handles.replica.status();
         let matched = status.replication.unwrap_or_default();
-        let nodes = self.surveyor.statuses().await;
+        let nodes = self.status_poller.statuses().await;
         nodes
             .into_iter()
             .filter(|(node, _)| *node != self.handles.local.node_id())
@@ -157,15 +157,15 @@ impl Leadership {
             .filter(|(node, seen)| suits(*node, seen.as_ref().ok()))
             .map(|(node, _)| (matched.get(&node).copied().unwrap_or(0), node))
             .filter(|(matched, _)| is_caught_up(*matched, status.commit_index))
-            .max_by_key(|(matched, node)| (!self.clocks.is_wrong(*node), *matched, *node))
+            .max_by_key(|(matched, node)| (!self.clocks.is_skewed(*node), *matched, *node))
             .map(|(_, node)| node)
     }
 }
 
 /// Explains why a member should not lead and how to fix that. Returns `None` if it can lead.
-fn unfit(
-    standing: Option<Standing>,
-    status: Option<Result<NodeStatus, Silence>>,
+fn unfit_reason(
+    standing: Option<MembershipState>,
+    status: Option<Result<NodeStatus, PollError>>,
 ) -> Option<String> {
     let status = match status {
         Some(Ok(status)) if status.fit => return None,
@@ -174,7 +174,7 @@ fn unfit(
         None => return Some("it was removed".into()),
     };
     Some(match (standing, status.phase, status.hsm_reason) {
-        (Some(Standing::Cordoned), ..) => "it is cordoned: uncordon it first".into(),
+        (Some(MembershipState::Cordoned), ..) => "it is cordoned: uncordon it first".into(),
         (_, Phase::Draining, _) => "it is shutting down".into(),
         (.., Some(why)) => format!("its HSM slot does not work: {why}"),
         (.., None) => {
@@ -188,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_can_not_lead_is_told_why() {
+    fn unfit_member_gets_a_reason() {
         let status = |fit, phase, hsm_reason: Option<&str>| NodeStatus {
             phase,
             role: crate::protocol::Role::Follower,
@@ -202,20 +202,24 @@ mod tests {
             version: String::new(),
             fit,
         };
-        let (admitted, serving) = (Some(Standing::Admitted), Phase::Serving);
-        let silent = Silence::NoStatus(Error::ShuttingDown);
+        let (admitted, serving) = (Some(MembershipState::Admitted), Phase::Serving);
+        let silent = PollError::NoStatus(Error::ShuttingDown);
         for (standing, status, why) in [
             (admitted, Some(Ok(status(true, serving, None))), None),
-            (Some(Standing::Cordoned), Some(Ok(status(false, serving, None))), Some("uncordon it")),
+            (
+                Some(MembershipState::Cordoned),
+                Some(Ok(status(false, serving, None))),
+                Some("uncordon it"),
+            ),
             (admitted, Some(Ok(status(false, Phase::Draining, None))), Some("shutting down")),
             (admitted, Some(Ok(status(false, serving, Some("unplugged")))), Some("unplugged")),
             (admitted, Some(Ok(status(false, serving, None))), Some("its disk is nearly full")),
             (admitted, Some(Err(silent)), Some("it does not answer")),
             (admitted, None, Some("it was removed")),
         ] {
-            let told = unfit(standing, status);
-            assert!(told.is_none() == why.is_none(), "{told:?}");
-            assert!(told.zip(why).is_none_or(|(told, why)| told.contains(why)), "{why:?}");
+            let reason = unfit_reason(standing, status);
+            assert!(reason.is_none() == why.is_none(), "{reason:?}");
+            assert!(reason.zip(why).is_none_or(|(reason, why)| reason.contains(why)), "{why:?}");
         }
     }
 }

@@ -31,43 +31,47 @@ mod tests;
 mod token_cleanup;
 mod wake;
 
-pub use raft_store::{RecoveryPath, Storage, StorageState};
+pub use raft_store::{DiskStatus, RecoveryPath, StorageState};
 
 pub use auto_bootstrap::{
-    Authorized, Candidate, Expected, Granted, Installation, InstallationStatus, Introduction,
-    NoCharter, Outcast, Outcasts, Signed, Step, Stewardship, Takeover, Unattended, Unsigned,
-    Volume, installation_token, next,
+    AutoAdmission, AutoBootstrap, AutoBootstrapStatus, BootstrapConfigError, BootstrapStep,
+    ConnectionInfo, ExpectedMembers, GrantStatus, GreetingServer, OperatorAuthorization,
+    OperatorTakeover, RejoinReason, RemovalDetector, TakeoverSignatures, TakeoverStatements,
+    TakeoverStatus, VolumeState, auto_join_token_id, next_bootstrap_step,
 };
-pub use backup::{Archive, Backup, BackupView, Backups, Schedule};
+pub use backup::{AuditArchive, BackupSchedule, BackupService, BackupStream, BackupView};
 pub use bootstrap::{
-    FIRST_NODE, Founded, InitError, Prepared, bootstrap_token, found, found_unattended,
-    new_cluster_id, prepare, start,
+    BootstrapPlan, FIRST_NODE, InitError, PreparedBootstrap, bootstrap_token, new_cluster_id,
+    plan_auto_bootstrap, plan_bootstrap, prepare, start,
 };
 pub use ca::{
-    ApiProbe, Authorities, AuthorityView, CertificateOptions, Certificates, Issued, Naming,
+    ApiProbe, AuthorityView, CaRotation, CertificateManager, CertificateNaming, CertificateOptions,
+    IssuedCertificate,
 };
-pub use cluster::{ClusterServices, Options};
-pub use exposures::{ExposedVersion, ExposureView, Exposures};
-pub use formats::{FormatSwitch, Holdup};
+pub use cluster::{ClusterServices, TaskOptions};
+pub use exposures::{ExposedVersion, ExposureService, ExposureView};
+pub use formats::{FormatSwitch, UpgradeBlocker};
 pub use handles::ClusterHandles;
-pub use kek::{Kek, KitSummary, Outgoing};
+pub use kek::{KekService, KitSummary, OutgoingEpoch};
 pub use leadership::Leadership;
-pub use membership::drain::Leaving;
+pub use membership::drain::DrainCoordinator;
 pub use membership::joining::{
-    Admitted, Approvals, JoinError, JoinTokens, NewJoinToken, Newcomer, Progress, join, stranger,
+    AdmittedNode, JoinApprovals, JoinError, JoinProgress, JoinTokens, JoiningNode, NewJoinToken,
+    join, non_member_transport,
 };
-pub use membership::members::Members;
+pub use membership::members::MemberService;
 pub use membership::operators::{OperatorRotation, OperatorsView};
 pub use membership::roster::{Peer, Roster};
 pub use metrics::METRICS;
-pub use peer::handler::Answering;
+pub use peer::handler::PeerHandler;
 pub use peer::identity::SlotIdentity;
 pub use protocol::{
-    ERRAND_PREFIX, LANE_PREFIX, NodeRecovery, NodeStatus, Phase, Role, Verified, Waits,
+    DrainBlockers, MESSAGE_PREFIX, NodeRecovery, NodeStatus, Phase, RPC_PREFIX, Role,
+    VerifiedBackup,
 };
-pub use recovery_kits::{Escrowed, KitView, Kits};
-pub use settings::{ClusterSettings, ClusterSettingsPatch, Settings};
-pub use state::{Forbidding, WholeState};
-pub use status::condition::{Condition, Health, Setting, Steering, Warnings};
-pub use status::overview::{ClusterStatus, KekStatus, Overview};
+pub use recovery_kits::{EscrowedKek, KitView, RecoveryKits};
+pub use settings::{ClusterSettings, ClusterSettingsPatch, SettingsService};
+pub use state::{StateService, TombstonePage};
+pub use status::condition::{NodeCondition, NodeHealth, ReadinessProbes, WarningKind, Warnings};
+pub use status::overview::{ClusterStatus, KekStatus, StatusService};
 pub use status::poller::NodeView;

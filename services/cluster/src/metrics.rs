@@ -1,31 +1,31 @@
 //! Metrics for membership, leadership, the KEK and backups.
 
-use telemetry::{Counter, Each, Gauge, Histogram, Open, buckets};
+use telemetry::{Counter, DynamicVec, Gauge, Histogram, StaticVec, buckets};
 
-use crate::status::condition::Setting;
+use crate::status::condition::WarningKind;
 
 telemetry::label! {
     /// The outcome of a backup download.
-    Download in "outcome" { Whole = "whole", Broken = "broken" }
+    DownloadOutcome in "outcome" { Whole = "whole", Broken = "broken" }
 }
 
 telemetry::metrics! {
     /// The number of additional node failures that the cluster can tolerate. Reported only by the
     /// leader.
-    SURVIVES_NODES: Open<Gauge> = "strongroom_survives_nodes";
+    SURVIVES_NODES: DynamicVec<Gauge> = "strongroom_survives_nodes";
     /// The number of additional zone failures that the cluster can tolerate. Reported only by the
     /// leader.
-    SURVIVES_ZONES: Open<Gauge> = "strongroom_survives_zones";
+    SURVIVES_ZONES: DynamicVec<Gauge> = "strongroom_survives_zones";
     /// The number of nodes that vote. Only on the leader.
-    VOTERS: Open<Gauge> = "strongroom_voters";
+    VOTERS: DynamicVec<Gauge> = "strongroom_voters";
     /// 1 for a node that answers the leader, 0 for one that does not. Only on the leader.
-    MEMBER_UP: Open<Gauge> = "strongroom_member_up" by ["node"];
+    MEMBER_UP: DynamicVec<Gauge> = "strongroom_member_up" by ["node"];
     /// Committed log entries that a node lacks. Only on the leader.
-    MEMBER_LAG: Open<Gauge> = "strongroom_member_lag_entries" by ["node"];
+    MEMBER_LAG: DynamicVec<Gauge> = "strongroom_member_lag_entries" by ["node"];
     /// The minimum round-trip time to a node over the last 30 seconds. Reported only by the leader.
-    MEMBER_ROUND_TRIP: Open<Gauge> = "strongroom_member_round_trip_seconds" by ["node"];
+    MEMBER_ROUND_TRIP: DynamicVec<Gauge> = "strongroom_member_round_trip_seconds" by ["node"];
     /// 1 while this node has a non-fatal problem with the setting, otherwise 0.
-    WARNINGS: Each<Setting, Gauge> = "strongroom_warnings";
+    WARNINGS: StaticVec<WarningKind, Gauge> = "strongroom_warnings";
     /// 1 on a leader that cannot use its HSM slot.
     CARETAKER: Gauge = "strongroom_caretaker";
 
@@ -61,5 +61,5 @@ telemetry::metrics! {
     /// The duration of scheduled backups, including the time to read them back.
     BACKUP_SECONDS: Histogram = "strongroom_backup_seconds" in buckets::WHOLE_STATE;
     /// Backup downloads from this node, by outcome: `whole` (completed) or `broken` (interrupted).
-    BACKUP_STREAMS: Each<Download, Counter> = "strongroom_backup_streams_total";
+    BACKUP_STREAMS: StaticVec<DownloadOutcome, Counter> = "strongroom_backup_streams_total";
 }

@@ -15,16 +15,20 @@ mod node;
 mod rpc;
 
 pub(crate) use backup::BackupStatus;
-pub use backup::Verified;
+pub use backup::VerifiedBackup;
 pub(crate) use challenge::Challenge;
 pub(crate) use delegation::{Delegation, SignedDelegation};
-pub use drain::Waits;
-pub(crate) use drain::{Intent, Leave, LeavingAnswer, LeavingErrand};
-pub(crate) use greeting::{Greeted, Greeting, Stage};
-pub(crate) use joining::{Admission, Apply, Ask, JoinAnswer, JoinRequest, Proof, Vouched};
-pub(crate) use location::{Here, Located, ProcessId};
-pub use message::LANE_PREFIX;
-pub(crate) use message::{Message, Reply, unexpected};
+pub use drain::DrainBlockers;
+pub(crate) use drain::{DrainPhase, DrainResponse, DrainRpc, DrainStatus};
+pub(crate) use greeting::{BootstrapStage, Greeting, GreetingResponse};
+pub(crate) use joining::{
+    Admission, Apply, Ask, ChallengeResponse, GrantSignature, JoinRequest, JoinResponse,
+};
+pub(crate) use location::{AddressAnnouncement, AddressCheck, ProcessId};
+pub use message::MESSAGE_PREFIX;
+pub(crate) use message::{MemberRequest, MemberResponse, unexpected_response};
 pub use node::{NodeRecovery, NodeStatus, Phase, Role};
-pub use rpc::ERRAND_PREFIX;
-pub(crate) use rpc::{ConditionErrand, Errand, ScalingErrand, TakeoverErrand, read, reply};
+pub use rpc::RPC_PREFIX;
+pub(crate) use rpc::{
+    ConditionRpc, PeerRpc, ScalingRpc, TakeoverRpc, decode_response, encode_response,
+};

@@ -7,18 +7,18 @@ use std::sync::Arc;
 
 use model::{DropKit, EpochState, KekEpoch, Kit, PinKit, Records, view};
 use model_types::{Epoch, KekId, KitId, Time};
-use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadEscrow, Seen};
+use pipeline::{ChangeCluster, ChangeResponse, Error, ReadEscrow, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 use trust::KitStatement;
 
 use crate::handles::Handles;
 use crate::kek::check_kit;
 use crate::membership::roster::Roster;
-use crate::membership::signature_error::unsigned;
+use crate::membership::signature_error::signature_error;
 
 /// Lists, adds and removes recovery kits.
 #[derive(Clone, Debug)]
-pub struct Kits {
+pub struct RecoveryKits {
     handles: Handles,
     roster: Arc<Roster>,
 }
@@ -29,13 +29,13 @@ pub struct KitView {
     pub statement: KitStatement,
     pub pinned_at: Time,
     /// The KEKs in use that are wrapped to this kit, oldest first.
-    pub escrow: Vec<Escrowed>,
+    pub escrow: Vec<EscrowedKek>,
 }
 
 /// A KEK wrapped to a recovery kit, with the canary ciphertext that verifies the KEK after
 /// unwrapping.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct Escrowed {
+pub struct EscrowedKek {
     pub epoch: Epoch,
     pub state: EpochState,
     pub kek: KekId,
@@ -43,14 +43,17 @@ pub struct Escrowed {
     pub canary: Vec<u8>,
 }
 
-impl Kits {
+impl RecoveryKits {
     pub(crate) fn new(handles: Handles, roster: Arc<Roster>) -> Self {
         Self { handles, roster }
     }
 
     /// Lists the recovery kits with the wrapped KEKs needed for a recovery drill. The wrapped KEKs
     /// are not secret, but reading them still requires permission.
-    pub async fn list(&self, invocation: &mut Invocation) -> Result<Seen<Vec<KitView>>, Error> {
+    pub async fn list(
+        &self,
+        invocation: &mut RequestContext,
+    ) -> Result<ReadResponse<Vec<KitView>>, Error> {
         let pinned = self.roster.pinned();
         self.handles
             .requests
@@ -73,12 +76,12 @@ impl Kits {
     /// concatenation of the operators' 64-byte signatures over `statement`.
     pub async fn pin(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         statement: Vec<u8>,
         signatures: &[u8],
-    ) -> Result<Changed<KitStatement>, Error> {
+    ) -> Result<ChangeResponse<KitStatement>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
-        let signatures = trust::attribute(
+        let signatures = trust::identify_signers(
             &self.roster.pinned().operators.keys,
             crypto::sign::KIT,
             &statement,
@@ -88,7 +91,7 @@ impl Kits {
             Ok(read) => read,
             Err(refused) => {
                 tracing::warn!(%refused, "rejected a recovery kit that lacks valid operator signatures");
-                return Err(unsigned(&refused));
+                return Err(signature_error(&refused));
             }
         };
         if hsm::check_recipient(&read.public).is_err() {
@@ -105,9 +108,9 @@ impl Kits {
     /// kit.
     pub async fn unpin(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         id: KitId,
-    ) -> Result<Changed<KitStatement>, Error> {
+    ) -> Result<ChangeResponse<KitStatement>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         let done = self.handles.requests.commit(invocation, permit, DropKit { id }).await?;
         statement_of(done)
@@ -118,18 +121,18 @@ fn escrow_of(
     records: &impl Records,
     epochs: &[KekEpoch],
     kit: KitId,
-) -> Result<Vec<Escrowed>, Error> {
+) -> Result<Vec<EscrowedKek>, Error> {
     let mut escrowed = Vec::new();
     for KekEpoch { epoch, state, kek, canary, .. } in epochs {
         if let Some(share) = view::escrow(records, *epoch)?.remove(&kit) {
             let (epoch, state, kek, canary) = (*epoch, *state, *kek, canary.clone());
-            escrowed.push(Escrowed { epoch, state, kek, share, canary });
+            escrowed.push(EscrowedKek { epoch, state, kek, share, canary });
         }
     }
     Ok(escrowed)
 }
 
-fn statement_of(done: Changed<Kit>) -> Result<Changed<KitStatement>, Error> {
+fn statement_of(done: ChangeResponse<Kit>) -> Result<ChangeResponse<KitStatement>, Error> {
     let statement = trust::decode(&done.value.statement)
         .map_err(|error| Error::Internal(format!("a kit's statement: {error}")))?;
     Ok(done.map(|_| statement))

@@ -10,23 +10,26 @@ use model::{
     PatchSettings, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
 };
 use model_types::Minting;
-use pipeline::{ChangeCluster, Changed, Consent, Error, Invocation, ReadCluster, Seen};
+use pipeline::{
+    ChangeCluster, ChangeResponse, Error, OperatorConsent, ReadCluster, ReadResponse,
+    RequestContext,
+};
 use serde::{Deserialize, Serialize};
-use trust::Loosening;
+use trust::SafeguardOverride;
 
-use crate::ca::Vetting;
+use crate::ca::NameValidator;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
 
 /// Reads and updates the cluster settings.
 #[derive(Clone, Debug)]
-pub struct Settings {
+pub struct SettingsService {
     handles: Handles,
     roster: Arc<Roster>,
-    vetting: Vetting,
+    name_validator: NameValidator,
     /// Serializes updates from validation to commit. Otherwise an unsigned update, validated
     /// against the old settings, could undo a concurrent tightening.
-    changing: Arc<tokio::sync::Mutex<()>>,
+    update_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// All cluster-wide settings.
@@ -57,52 +60,68 @@ pub struct ClusterSettingsPatch {
     pub keys: Option<KeySettingsPatch>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub minting: Option<Minting>,
-    pub consent: Option<Consent>,
+    pub consent: Option<OperatorConsent>,
 }
 
-impl Settings {
-    pub(crate) fn new(handles: Handles, roster: Arc<Roster>, vetting: Vetting) -> Self {
-        Self { handles, roster, vetting, changing: Arc::default() }
+impl SettingsService {
+    pub(crate) fn new(
+        handles: Handles,
+        roster: Arc<Roster>,
+        name_validator: NameValidator,
+    ) -> Self {
+        Self { handles, roster, name_validator, update_lock: Arc::default() }
     }
 
-    pub async fn show(&self, invocation: &mut Invocation) -> Result<Seen<ClusterSettings>, Error> {
+    pub async fn show(
+        &self,
+        invocation: &mut RequestContext,
+    ) -> Result<ReadResponse<ClusterSettings>, Error> {
         self.handles
             .requests
-            .read::<ReadCluster, _>(invocation, |view| ClusterSettings::of(view))
+            .read::<ReadCluster, _>(invocation, |view| ClusterSettings::load(view))
             .await
     }
 
     pub async fn patch(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         patch: ClusterSettingsPatch,
-    ) -> Result<Changed<ClusterSettings>, Error> {
+    ) -> Result<ChangeResponse<ClusterSettings>, Error> {
         let ClusterSettingsPatch { settings, kek, safeguards, audit, keys, minting, consent } =
             patch;
         // Authorize before taking the lock, so that an unauthorized caller cannot block other
         // updates.
         self.handles.requests.authorize::<ChangeCluster>(invocation).await?.spend();
-        let _changing = self.changing.lock().await;
+        let _changing = self.update_lock.lock().await;
         let facts = self.handles.requests.decide::<ChangeCluster, _>(invocation, |view| {
-            Ok((view::cluster(view)?, view::now(view)?, ClusterSettings::of(view)?))
+            Ok((view::cluster(view)?, view::now(view)?, ClusterSettings::load(view)?))
         });
-        let (permit, Seen { value: (cluster, log_time, before), .. }) = facts.await?;
+        let (permit, ReadResponse { value: (cluster, log_time, before), .. }) = facts.await?;
         let minting = minting.filter(|wanted| Some(*wanted) != before.minting);
         if let Some(cluster) = cluster.filter(|it| it.format >= SAFEGUARDS_FORMAT) {
             let in_force = before.settings.min_destruction_after;
-            let mut loosens =
-                Loosening::of(in_force, settings.min_destruction_after, safeguards.development);
+            let mut loosens = SafeguardOverride::for_settings(
+                in_force,
+                settings.min_destruction_after,
+                safeguards.development,
+            );
             let retention = audit.and_then(|it| it.retention);
-            loosens.extend(Loosening::of_retention(before.audit.retention, retention));
+            loosens.extend(SafeguardOverride::for_retention(before.audit.retention, retention));
             loosens.retain(|_| !before.development);
-            loosens.extend(minting.map(Loosening::Minting));
+            loosens.extend(minting.map(SafeguardOverride::Minting));
             let now = self.handles.local.now().max(log_time);
-            Consent::check(consent.as_ref(), &loosens, &self.roster.pinned(), cluster.id, now)?;
+            OperatorConsent::check(
+                consent.as_ref(),
+                &loosens,
+                &self.roster.pinned(),
+                cluster.id,
+                now,
+            )?;
         }
         if safeguards.certificate_names.is_some() {
             // Initialize the certificate name allowlist first, because only its initialization
             // records the members' current hosts.
-            self.vetting.begun().await?;
+            self.name_validator.load_or_init_allowlist().await?;
         }
         let certificate_names =
             safeguards.certificate_names.clone().unwrap_or(before.certificate_names);
@@ -154,12 +173,12 @@ impl Settings {
             keys: before.keys.patched(&keys.unwrap_or_default()),
             minting: minting.or(before.minting),
         });
-        Ok(Changed { revision: None, ..done })
+        Ok(ChangeResponse { revision: None, ..done })
     }
 }
 
 impl ClusterSettings {
-    fn of(records: &impl Records) -> Result<Self, Error> {
+    fn load(records: &impl Records) -> Result<Self, Error> {
         Ok(Self {
             settings: view::settings(records)?,
             kek: view::kek_policy(records)?,
@@ -182,17 +201,17 @@ mod tests {
     use crate::test_members::operators;
 
     #[test]
-    fn consent_is_of_enough_operators_to_this_change_here_and_now() {
+    fn consent_must_match_threshold_change_cluster_and_time() {
         let (keys, pinned) = operators(3, 2);
         let (cluster, now) = (ClusterId([1; 16]), Time(1_000));
-        let allows = vec![Loosening::MinDestructionAfter(Span(5))];
+        let allows = vec![SafeguardOverride::MinDestructionAfter(Span(5))];
         let good =
             SettingsStatement { lineage: pinned.lineage, cluster, allows, expires_at: Time(2_000) };
         let passes = |statement: &SettingsStatement, by: &[usize], domain| {
             let statement = trust::encode(statement);
             let signatures = by.iter().flat_map(|at| keys[*at].sign(domain, &statement)).collect();
-            Consent::check(
-                Some(&Consent { statement, signatures }),
+            OperatorConsent::check(
+                Some(&OperatorConsent { statement, signatures }),
                 &good.allows,
                 &pinned,
                 cluster,
@@ -206,7 +225,7 @@ mod tests {
         for other in [
             SettingsStatement { cluster: ClusterId([2; 16]), ..good.clone() },
             SettingsStatement {
-                allows: vec![Loosening::MinDestructionAfter(Span(6))],
+                allows: vec![SafeguardOverride::MinDestructionAfter(Span(6))],
                 ..good.clone()
             },
             SettingsStatement { expires_at: Time(999), ..good.clone() },

@@ -4,24 +4,24 @@ use std::time::Duration;
 
 use model::{Tombstone, view};
 use model_types::{ClusterId, Lineage, Namespace};
-use pipeline::{ChangeCluster, Error, Invocation, Page, ReadCluster, Seen};
+use pipeline::{ChangeCluster, Error, Page, ReadCluster, ReadResponse, RequestContext};
 use raft_store::SnapshotError;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use crate::handles::Handles;
 
-const SNAPSHOT: Duration = Duration::from_mins(1);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Builds snapshots and lists tombstones.
 #[derive(Clone, Debug)]
-pub struct WholeState {
+pub struct StateService {
     handles: Handles,
 }
 
 /// One page of tombstones, which record keys and versions that must stay unusable after a restore.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct Forbidding {
+pub struct TombstonePage {
     pub cluster: ClusterId,
     pub lineage: Lineage,
     pub tombstones: Vec<Tombstone>,
@@ -33,7 +33,7 @@ pub struct Forbidding {
     pub has_phases: bool,
 }
 
-impl WholeState {
+impl StateService {
     pub(crate) fn new(handles: Handles) -> Self {
         Self { handles }
     }
@@ -43,18 +43,18 @@ impl WholeState {
     /// unless it was lifted in the meantime.
     pub async fn tombstones(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         page: Page,
-    ) -> Result<Seen<Forbidding>, Error> {
+    ) -> Result<ReadResponse<TombstonePage>, Error> {
         self.handles
             .requests
             .read::<ReadCluster, _>(invocation, |view| {
                 let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
-                let after = page.after.as_deref().map(place).transpose()?;
+                let after = page.after.as_deref().map(parse_page_token).transpose()?;
                 let after = after.as_ref().map(|(namespace, name)| (namespace, *name));
                 let (tombstones, last) = view::tombstones(view, after, page.size)?;
                 let last = last.map(|(namespace, name)| format!("{namespace}/{name}"));
-                Ok(Forbidding {
+                Ok(TombstonePage {
                     cluster: cluster.id,
                     lineage: cluster.lineage,
                     tombstones,
@@ -66,15 +66,18 @@ impl WholeState {
     }
 
     /// Builds a snapshot on this node and returns its last log index.
-    pub async fn snapshot(&self, invocation: &mut Invocation) -> Result<Seen<u64>, Error> {
+    pub async fn snapshot(
+        &self,
+        invocation: &mut RequestContext,
+    ) -> Result<ReadResponse<u64>, Error> {
         let (_, seen) =
             self.handles.requests.decide::<ChangeCluster, _>(invocation, |_| Ok(())).await?;
         if invocation.dry_run {
             return Err(Error::DryRun);
         }
-        let until = Instant::now() + SNAPSHOT;
+        let until = Instant::now() + SNAPSHOT_TIMEOUT;
         match self.handles.replica.snapshot(until).await {
-            Ok(value) => Ok(Seen { value, index: seen.index }),
+            Ok(value) => Ok(ReadResponse { value, index: seen.index }),
             Err(SnapshotError::Stopped) => Err(Error::ShuttingDown),
             Err(SnapshotError::StorageFull) => Err(Error::StorageFull),
             Err(SnapshotError::Timeout) => Err(Error::OutcomeUnknown),
@@ -84,10 +87,10 @@ impl WholeState {
 }
 
 /// Parses a page token into the namespace and name of the previous page's last key.
-fn place(text: &str) -> Result<(Namespace, &str), Error> {
+fn parse_page_token(text: &str) -> Result<(Namespace, &str), Error> {
     let (namespace, name) = text.split_once('/').unwrap_or((Namespace::DEFAULT, text));
-    let namespace = Namespace::named(namespace);
-    let strange =
+    let namespace = Namespace::from_stored(namespace);
+    let invalid =
         || Error::Invalid("`page_token` must come from a previous page of this list".into());
-    Ok((namespace.ok_or_else(strange)?, name))
+    Ok((namespace.ok_or_else(invalid)?, name))
 }

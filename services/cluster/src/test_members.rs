@@ -1,20 +1,20 @@
 //! Test helpers that build operator keys and signed member records.
 
 use crypto::sign::{MEMBER, OperatorKey};
-use model::{Member, Standing};
+use model::{Member, MembershipState};
 use model_types::{Lineage, MemberRole, NodeId, Time};
-use trust::{Operators, Pinned, Signature, Statement};
+use trust::{MemberStatement, Operators, Signature, TrustRoot};
 
 pub(crate) const LINEAGE: Lineage = Lineage([7; 16]);
 
-pub(crate) fn operators(count: usize, threshold: u16) -> (Vec<OperatorKey>, Pinned) {
+pub(crate) fn operators(count: usize, threshold: u16) -> (Vec<OperatorKey>, TrustRoot) {
     let keys: Vec<_> = (0..count).map(|_| OperatorKey::generate().unwrap()).collect();
     let operators = Operators { keys: keys.iter().map(|key| key.public().0).collect(), threshold };
-    (keys, Pinned::first(LINEAGE, operators))
+    (keys, TrustRoot::initial(LINEAGE, operators))
 }
 
-pub(crate) fn statement(node: u64) -> Statement {
-    Statement {
+pub(crate) fn statement(node: u64) -> MemberStatement {
+    MemberStatement {
         lineage: LINEAGE,
         node: NodeId(node),
         name: format!("n{node}"),
@@ -23,7 +23,7 @@ pub(crate) fn statement(node: u64) -> Statement {
     }
 }
 
-pub(crate) fn member(statement: &Statement, signers: &[&OperatorKey]) -> Member {
+pub(crate) fn member(statement: &MemberStatement, signers: &[&OperatorKey]) -> Member {
     let bytes = statement.to_bytes();
     let sign = |key: &&OperatorKey| Signature {
         by: key.public().0,
@@ -38,7 +38,7 @@ pub(crate) fn member(statement: &Statement, signers: &[&OperatorKey]) -> Member 
         peer_address: format!("127.0.0.1:{}", 2000 + statement.node.0),
         zone: None,
         role: MemberRole::Voter,
-        standing: Standing::Admitted,
+        standing: MembershipState::Admitted,
         joined_at: Time(0),
     }
 }

@@ -27,33 +27,35 @@ use std::time::Duration;
 use crypto::SecretBytes;
 use crypto::sign::OperatorKey;
 use hsm::Slot;
-use key_service::{CacheOptions, DecryptItem, EncryptItem, Keys, NewKey};
-use model::{ApproveJoin, EpochState, RequestJoin, Standing, view};
+use key_service::{CacheOptions, DecryptItem, EncryptItem, KeyService, NewKey};
+use model::{ApproveJoin, EpochState, MembershipState, RequestJoin, view};
 use model_types::{
     Action, Algorithm, KeyName, MemberRole, Minting, Namespace, NodeId, OperationId, Purpose, Span,
     Time,
 };
 use pipeline::{
-    About, Clock, ConflictRetry, Credential, Entropy, Error, Invocation, NoEntropy, NodeInfo,
-    Precondition, Seams, UncheckedChange,
+    Clock, ConflictRetry, Credential, Entropy, EntropyError, Environment, Error, NodeInfo,
+    Precondition, RequestAttributes, RequestContext, UncheckedChange,
 };
-use raft_store::{Handler, OpenError, Replica};
+use raft_store::{OpenError, RaftHandler, Replica};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use transport::{BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Peers, Refusal};
+use transport::{
+    BoxFuture, Bytes, CancellationToken, Channel, PeerCaller, PeerRejection, Peers, UploadBody,
+};
 use trust::Operators;
 use trust::signature::MEMBER;
 use wrapping::Unwrapper;
 
-use self::network::{ByName, Network};
-use self::node::{Node, Stopped, assemble, newcomer, open_slot, token_of};
-use self::peer_service::{Mounted, Unheard};
+use self::network::{HostNameProbe, Network};
+use self::node::{RestartInfo, TestNode, assemble, joining_node, open_slot, token_of};
+use self::peer_service::{CutLinks, TestPeerService};
 use super::*;
-use crate::peer::client::Messenger;
-use crate::{Health, Role};
+use crate::peer::client::PeerClient;
+use crate::{NodeHealth, Role};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn named(name: &str) -> KeyName {
     KeyName::new(name).expect("tests have good names")
@@ -64,47 +66,54 @@ fn plain(name: &str) -> NewKey {
     NewKey::plain(named(name), Algorithm::Aes256Gcm, Purpose::EncryptDecrypt)
 }
 
-struct Cluster {
+struct TestCluster {
     dir: tempfile::TempDir,
     operator: OperatorKey,
     token: String,
-    nodes: BTreeMap<u64, Node>,
+    nodes: BTreeMap<u64, TestNode>,
     /// The join token that each node used, by node ID.
-    tickets: BTreeMap<u64, String>,
+    used_join_tokens: BTreeMap<u64, String>,
 }
 
-impl Cluster {
-    async fn of_one() -> Self {
-        Self::of_one_reading(model::FORMAT).await
+impl TestCluster {
+    async fn single_node() -> Self {
+        Self::single_node_with_format(model::FORMAT).await
     }
 
-    async fn of_one_reading(format_max: u16) -> Self {
+    async fn single_node_with_format(format_max: u16) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let operator = OperatorKey::generate().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let me = Newcomer { format_max, ..newcomer("n1", &listener) };
+        let me = JoiningNode { format_max, ..joining_node("n1", &listener) };
         let slot = open_slot(dir.path(), "n1");
-        let seams = Seams::system();
+        let seams = Environment::system();
         let prepared = prepare(&seams, &slot, &me).await.unwrap();
         let operators = Operators { keys: vec![operator.public().0], threshold: 1 };
         let signature = operator.sign(MEMBER, &prepared.statement.to_bytes());
-        let founded = found(&seams, &slot, &me, &prepared, operators, &signature).await.unwrap();
+        let founded =
+            plan_bootstrap(&seams, &slot, &me, &prepared, operators, &signature).await.unwrap();
         let roster = Roster::new(FIRST_NODE, founded.pinned.clone(), vec![founded.member.clone()]);
         let (home, network) = (dir.path().join("n1"), Network::Loopback(listener));
         let node =
             assemble(home, slot, &me, FIRST_NODE, founded.cluster, roster, network).await.unwrap();
-        start(&seams, node.replica(), &founded, me.format_max, Minting::Within, PATIENCE)
+        start(&seams, node.replica(), &founded, me.format_max, Minting::Within, TEST_TIMEOUT)
             .await
             .unwrap();
         let token = founded.token.clone();
-        Self { dir, operator, token, nodes: BTreeMap::from([(1, node)]), tickets: BTreeMap::new() }
+        Self {
+            dir,
+            operator,
+            token,
+            nodes: BTreeMap::from([(1, node)]),
+            used_join_tokens: BTreeMap::new(),
+        }
     }
 
-    async fn of_three() -> Self {
-        let mut cluster = Self::of_one().await;
+    async fn three_nodes() -> Self {
+        let mut cluster = Self::single_node().await;
         cluster.admit("n2").await;
         cluster.admit("n3").await;
-        cluster.until("three vote and hold one epoch", |cluster| cluster.at_rest(3)).await;
+        cluster.wait_until("three vote and hold one epoch", |cluster| cluster.is_steady(3)).await;
         cluster
     }
 
@@ -116,8 +125,8 @@ impl Cluster {
 
     async fn admit_as(&mut self, name: &str, replace: bool) -> NodeId {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (me, slot) = (newcomer(name, &listener), open_slot(self.dir.path(), name));
-        let me = Newcomer { replace, ..me };
+        let (me, slot) = (joining_node(name, &listener), open_slot(self.dir.path(), name));
+        let me = JoiningNode { replace, ..me };
         let text = self.join_token().await;
         let ticket = text.clone();
         let addresses = self.addresses();
@@ -125,9 +134,9 @@ impl Cluster {
         let joining = tokio::spawn({
             let (slot, me) = (slot.clone(), me.clone());
             async move {
-                let deadline = Instant::now() + PATIENCE;
+                let deadline = Instant::now() + TEST_TIMEOUT;
                 join(&slot, &text, &addresses, &me, deadline, |progress| {
-                    if let Progress::Pending { node, fingerprint } = progress {
+                    if let JoinProgress::Pending { node, fingerprint } = progress {
                         asked.send_replace(Some((node, fingerprint)));
                     }
                 })
@@ -144,18 +153,18 @@ impl Cluster {
         let started =
             assemble(home, slot, &me, node, admitted.cluster, roster, network).await.unwrap();
         self.nodes.insert(node.0, started);
-        self.tickets.insert(node.0, ticket);
+        self.used_join_tokens.insert(node.0, ticket);
         node
     }
 
-    async fn stop_node(&mut self, node: NodeId) -> Stopped {
+    async fn stop_node(&mut self, node: NodeId) -> RestartInfo {
         let node = self.nodes.remove(&node.0).unwrap();
-        let stopped = node.to_start_again();
+        let stopped = node.restart_info();
         node.stop().await;
         stopped
     }
 
-    async fn start_again(&mut self, stopped: &Stopped, listen: &str) {
+    async fn start_again(&mut self, stopped: &RestartInfo, listen: &str) {
         let node = stopped.start(self.dir.path(), listen, BTreeMap::new()).await.unwrap();
         self.nodes.insert(stopped.id.0, node);
     }
@@ -170,7 +179,7 @@ impl Cluster {
 
     /// Returns the peer addresses of all members. Any of them accepts join requests.
     fn addresses(&self) -> Vec<String> {
-        let address = |node: &Node| node.handles.local.node().peer_address.clone();
+        let address = |node: &TestNode| node.handles.local.node().peer_address.clone();
         self.nodes.values().rev().map(address).collect()
     }
 
@@ -186,7 +195,7 @@ impl Cluster {
         let made = self
             .leader()
             .join_tokens
-            .create(&mut self.invocation(Action::CreateJoinToken), new)
+            .create(&mut self.request_context(Action::CreateJoinToken), new)
             .await
             .unwrap();
         made.value.1.to_string()
@@ -196,7 +205,7 @@ impl Cluster {
         let joins = self
             .leader()
             .approvals
-            .list(&mut self.invocation(Action::ListJoins))
+            .list(&mut self.request_context(Action::ListJoins))
             .await
             .unwrap()
             .value;
@@ -207,23 +216,23 @@ impl Cluster {
         let refused = self
             .leader()
             .approvals
-            .approve(&mut self.invocation(Action::ApproveJoin), node, bytes.clone(), &stranger)
+            .approve(&mut self.request_context(Action::ApproveJoin), node, bytes.clone(), &stranger)
             .await;
         assert_eq!(refused.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
         let signature = self.operator.sign(MEMBER, &bytes);
         self.leader()
             .approvals
-            .approve(&mut self.invocation(Action::ApproveJoin), node, bytes, &signature)
+            .approve(&mut self.request_context(Action::ApproveJoin), node, bytes, &signature)
             .await
             .unwrap();
     }
 
-    fn invocation(&self, action: Action) -> Invocation {
+    fn request_context(&self, action: Action) -> RequestContext {
         let mut id = [0; 16];
         crypto::random(&mut id).unwrap();
-        Invocation {
+        RequestContext {
             action,
-            about: About::default(),
+            attributes: RequestAttributes::default(),
             attempt: 1,
             progress: pipeline::RequestProgress::default(),
             credential: Credential::Bearer { digest: crypto::sha256(self.token.as_bytes()) },
@@ -235,37 +244,40 @@ impl Cluster {
             precondition: Precondition::default(),
             idempotency: None,
             stale: false,
-            origin: pipeline::Origin::default(),
+            origin: pipeline::RequestOrigin::default(),
         }
     }
 
-    fn on_key(&self, action: Action, key: &str) -> Invocation {
-        Invocation { about: About::from(&named(key)), ..self.invocation(action) }
+    fn key_context(&self, action: Action, key: &str) -> RequestContext {
+        RequestContext {
+            attributes: RequestAttributes::from(&named(key)),
+            ..self.request_context(action)
+        }
     }
 
     /// Returns the leader's key service.
-    fn keys(&self) -> &Keys {
+    fn keys(&self) -> &KeyService {
         &self.nodes[&self.leader().node_id().0].keys
     }
 
-    fn leader(&self) -> &Node {
-        let leads = |node: &&Node| node.is_leader();
+    fn leader(&self) -> &TestNode {
+        let leads = |node: &&TestNode| node.is_leader();
         self.nodes.values().find(leads).expect("somebody leads")
     }
 
-    fn health(&self, node: u64) -> Health {
+    fn health(&self, node: u64) -> NodeHealth {
         self.nodes[&node].condition.health()
     }
 
     /// Returns whether the cluster has converged: it has `voters` voters, its system keys exist,
     /// and every HSM holds only the active KEK.
-    fn at_rest(&self, voters: usize) -> bool {
-        self.nodes.values().any(Node::is_leader)
+    fn is_steady(&self, voters: usize) -> bool {
+        self.nodes.values().any(TestNode::is_leader)
             && self.nodes.values().all(|node| {
                 let status = node.replica().status();
                 let rested = node.replica().read(|view| {
                     let cluster = view::cluster(view).unwrap()?;
-                    if cluster.format >= model::LIFE_FORMAT {
+                    if cluster.format >= model::LIFECYCLE_FORMAT {
                         view::key(view, &Namespace::system(), "lineage").unwrap()?;
                     }
                     Some(view::epochs(view).unwrap().iter().all(|epoch| {
@@ -287,8 +299,8 @@ impl Cluster {
             })
     }
 
-    async fn until(&self, what: &str, done: impl Fn(&Self) -> bool) {
-        let deadline = Instant::now() + PATIENCE;
+    async fn wait_until(&self, what: &str, done: impl Fn(&Self) -> bool) {
+        let deadline = Instant::now() + TEST_TIMEOUT;
         while !done(self) {
             if Instant::now() > deadline {
                 for (id, node) in &self.nodes {
@@ -315,12 +327,12 @@ impl Cluster {
     /// Creates a key, retrying on `NotLeader` as the gateway does, since a node that has lost its
     /// quorum may still consider itself the leader.
     async fn create_key(&self, name: &str) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             if let Some(leader) = self.nodes.values().find(|node| node.is_leader()) {
                 let create =
-                    async |it: &mut Invocation| leader.keys.create_key(it, &plain(name)).await;
-                match leader.with_retries(self.on_key(Action::CreateKey, name), create).await {
+                    async |it: &mut RequestContext| leader.keys.create_key(it, &plain(name)).await;
+                match leader.with_retries(self.key_context(Action::CreateKey, name), create).await {
                     Err(Error::NotLeader { .. }) => {}
                     created => return drop(created.unwrap()),
                 }
@@ -333,7 +345,7 @@ impl Cluster {
     async fn encrypt(&self, key: &str) -> Vec<u8> {
         let plaintext = SecretBytes::from_zeroizing(b"plain".to_vec().into());
         let item = EncryptItem { plaintext, aad: vec![], scheme: None, version: None };
-        let invocation = self.on_key(Action::Encrypt, key);
+        let invocation = self.key_context(Action::Encrypt, key);
         let done = self
             .leader()
             .with_retries(invocation, async |it| {
@@ -346,7 +358,7 @@ impl Cluster {
 
     async fn decrypts(&self, key: &str, ciphertext: &[u8]) -> Result<(), Error> {
         let item = DecryptItem { ciphertext: ciphertext.to_vec(), ..DecryptItem::default() };
-        let invocation = self.on_key(Action::Decrypt, key);
+        let invocation = self.key_context(Action::Decrypt, key);
         let done = self
             .leader()
             .with_retries(invocation, async |it| {
@@ -363,12 +375,12 @@ impl Cluster {
     }
 
     /// Simulates unplugging a node's HSM.
-    fn pull(&self, node: NodeId) {
-        hsm::testing::pull(&self.token(node)).unwrap();
+    fn unplug_hsm(&self, node: NodeId) {
+        hsm::testing::unplug(&self.token(node)).unwrap();
     }
 
-    fn put_back(&self, node: NodeId) {
-        hsm::testing::put_back(&self.token(node)).unwrap();
+    fn replug_hsm(&self, node: NodeId) {
+        hsm::testing::replug(&self.token(node)).unwrap();
     }
 
     async fn stop(self) {

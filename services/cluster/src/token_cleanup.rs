@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use model::{Broken, Records, Reject, RevokeJoinToken, RevokeToken, view};
+use model::{Records, Reject, RevokeJoinToken, RevokeToken, StateReadError, view};
 use model_types::{Span, Time, TokenId};
 use pipeline::{Error, SystemChange};
 use tokio::time::Instant;
@@ -10,26 +10,26 @@ use tokio::time::Instant;
 use crate::handles::Handles;
 
 /// How long an expired token remains visible in listings.
-const SHOWN: Span = Span(7 * 24 * 60 * 60 * 1000);
+const EXPIRED_RETENTION: Span = Span(7 * 24 * 60 * 60 * 1000);
 const SWEEP_FORMAT: u16 = 4;
-const LOOK: Duration = Duration::from_mins(10);
-const LIMIT: Duration = Duration::from_secs(5);
+const SWEEP_INTERVAL: Duration = Duration::from_mins(10);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of tokens of each kind deleted in one sweep.
-const MOST: usize = 1_000;
+const MAX_PER_SWEEP: usize = 1_000;
 
 #[derive(Debug)]
-pub(crate) struct Expired {
+pub(crate) struct TokenSweeper {
     handles: Handles,
 }
 
-impl Expired {
+impl TokenSweeper {
     pub(crate) fn new(handles: Handles) -> Self {
         Self { handles }
     }
 
-    pub(crate) async fn keep(self) {
+    pub(crate) async fn run(self) {
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(SWEEP_INTERVAL).await;
             if self.handles.local.is_leader()
                 && let Err(error) = self.sweep().await
             {
@@ -39,18 +39,18 @@ impl Expired {
     }
 
     pub(crate) async fn sweep(&self) -> Result<(), Error> {
-        let (tokens, join_tokens) = self.handles.local.read(|view| over(view))?;
+        let (tokens, join_tokens) = self.handles.local.read(|view| find_expired(view))?;
         for id in tokens {
-            self.forget(RevokeToken { id }).await?;
+            self.delete(RevokeToken { id }).await?;
         }
         for id in join_tokens {
-            self.forget(RevokeJoinToken { id }).await?;
+            self.delete(RevokeJoinToken { id }).await?;
         }
         Ok(())
     }
 
-    async fn forget<C: SystemChange>(&self, revoke: C) -> Result<(), Error> {
-        match self.handles.system.propose(revoke, Instant::now() + LIMIT).await? {
+    async fn delete<C: SystemChange>(&self, revoke: C) -> Result<(), Error> {
+        match self.handles.system.propose(revoke, Instant::now() + COMMIT_TIMEOUT).await? {
             // `NotFound` means that the token was revoked concurrently.
             Ok(_) | Err(Reject::NotFound(_)) => Ok(()),
             Err(reject) => Err(reject.into()),
@@ -60,17 +60,17 @@ impl Expired {
 
 /// Returns the API tokens and join tokens that have been expired for longer than the retention
 /// period.
-fn over(records: &impl Records) -> Result<(Vec<TokenId>, Vec<TokenId>), Broken> {
+fn find_expired(records: &impl Records) -> Result<(Vec<TokenId>, Vec<TokenId>), StateReadError> {
     // Delete nothing while the cluster can still be downgraded, so that the older release finds all
     // its records.
     if pipeline::state_format(records)? < SWEEP_FORMAT {
         return Ok(Default::default());
     }
     let now = view::now(records)?;
-    let is_over = |expires_at: Time| expires_at.plus(SHOWN) <= now;
+    let is_over = |expires_at: Time| expires_at.plus(EXPIRED_RETENTION) <= now;
     let tokens = view::tokens(records)?.into_iter();
     let tokens = tokens.filter(|token| token.expires_at.is_some_and(is_over)).map(|token| token.id);
     let join_tokens = view::join_tokens(records)?.into_iter();
     let join_tokens = join_tokens.filter(|token| is_over(token.expires_at)).map(|token| token.id);
-    Ok((tokens.take(MOST).collect(), join_tokens.take(MOST).collect()))
+    Ok((tokens.take(MAX_PER_SWEEP).collect(), join_tokens.take(MAX_PER_SWEEP).collect()))
 }

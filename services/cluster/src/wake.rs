@@ -8,19 +8,19 @@ use tokio::sync::Notify;
 
 /// A handle that wakes the KEK reconciler. All clones wake the same task.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Wake(Arc<Notify>);
+pub(crate) struct ReconcilerWaker(Arc<Notify>);
 
-impl Wake {
-    pub(crate) fn call(&self) {
+impl ReconcilerWaker {
+    pub(crate) fn notify(&self) {
         self.0.notify_one();
     }
 
-    pub(crate) async fn called(&self) {
+    pub(crate) async fn notified(&self) {
         self.0.notified().await;
     }
 }
 
-impl Subscriber for Wake {
+impl Subscriber for ReconcilerWaker {
     fn applied(&self, change: &Change, _: &Receipt) {
         let work = match change {
             Change::Member(_) | Change::Join(_) | Change::Kit(_) | Change::Exposure(_) => true,
@@ -41,11 +41,11 @@ impl Subscriber for Wake {
             | Change::Succession(_) => false,
         };
         if work {
-            self.call();
+            self.notify();
         }
     }
 
     fn replaced(&self) {
-        self.call();
+        self.notify();
     }
 }

@@ -9,15 +9,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use model::{Key, Touched, view};
+use model::{Key, KeyNotification, view};
 use model_types::{Algorithm, KeyId, KeyOrder, Namespace, State, Time};
 use pipeline::{Error, LocalState, Subscriber};
 use serde::{Deserialize, Serialize};
 
-const UNUSED: Duration = Duration::from_hours(1);
-const CATCH_UP: Duration = Duration::from_secs(1);
+const IDLE_TIMEOUT: Duration = Duration::from_hours(1);
+const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 /// How many keys are read per acquisition of the state lock while the index is built.
-const READ_AT_ONCE: usize = 1_000;
+const READ_BATCH_SIZE: usize = 1_000;
 
 /// Which keys to list, and in which order. A field that is `None` matches every key.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -31,8 +31,8 @@ pub struct KeyFilter {
 }
 
 impl KeyFilter {
-    pub(crate) fn fits(&self, key: &Key) -> bool {
-        self.state.is_none_or(|state| state == key.state.word())
+    pub(crate) fn matches(&self, key: &Key) -> bool {
+        self.state.is_none_or(|state| state == key.state.kind())
             && self.algorithm.is_none_or(|algorithm| algorithm == key.algorithm)
             && self.label.as_ref().is_none_or(|(name, value)| key.has_label(name, value))
             && self.owner.as_ref().is_none_or(|owner| Some(owner) == owner_of(key).as_ref())
@@ -40,18 +40,18 @@ impl KeyFilter {
 }
 
 /// A key's position in a sorted list: the sort value, then the key name as a tie-breaker.
-pub(crate) type Place = (u64, String);
+pub(crate) type ListPosition = (u64, String);
 
 #[derive(Debug, Default)]
-pub(crate) struct Index {
+pub(crate) struct KeyIndex {
     rows: Mutex<Option<Rows>>,
     /// Updates that are queued for the index, so that the state machine never waits for a list
     /// query. `None` while the index is not built.
-    pending: Mutex<Option<Vec<Update>>>,
+    pending: Mutex<Option<Vec<IndexUpdate>>>,
 }
 
 #[derive(Debug)]
-enum Update {
+enum IndexUpdate {
     Key(KeyId, Row),
     Used(KeyId, Time),
 }
@@ -59,8 +59,8 @@ enum Update {
 #[derive(Debug)]
 struct Rows {
     all: Vec<Row>,
-    places: HashMap<KeyId, usize>,
-    asked_at: Instant,
+    row_by_id: HashMap<KeyId, usize>,
+    last_query_at: Instant,
 }
 
 /// One key in the index. Labels, namespace and owner are stored as hashes; false matches are
@@ -78,7 +78,7 @@ struct Row {
     algorithm: Algorithm,
 }
 
-impl Index {
+impl KeyIndex {
     /// Returns the positions of the first `limit` matching keys after `after`. This blocks, and the
     /// first call reads every key.
     pub(crate) fn find(
@@ -86,9 +86,9 @@ impl Index {
         local: &LocalState,
         namespace: &Namespace,
         filter: &KeyFilter,
-        after: Option<&Place>,
+        after: Option<&ListPosition>,
         limit: usize,
-    ) -> Result<Vec<Place>, Error> {
+    ) -> Result<Vec<ListPosition>, Error> {
         let mut rows = lock(&self.rows);
         self.catch_up(&mut rows);
         if rows.is_none() {
@@ -96,25 +96,25 @@ impl Index {
             *rows = Some(Rows::read(local)?);
         }
         let rows = rows.as_mut().expect("they were just read");
-        rows.asked_at = Instant::now();
+        rows.last_query_at = Instant::now();
         Ok(rows.find(namespace, filter, after, limit))
     }
 
     fn catch_up(&self, rows: &mut Option<Rows>) {
         let updates = lock(&self.pending).as_mut().map(std::mem::take);
         match (rows.as_mut(), updates) {
-            (Some(kept), Some(updates)) if kept.asked_at.elapsed() < UNUSED => {
+            (Some(kept), Some(updates)) if kept.last_query_at.elapsed() < IDLE_TIMEOUT => {
                 for update in updates {
-                    kept.take(update);
+                    kept.apply(update);
                 }
             }
             _ => (*rows, *lock(&self.pending)) = (None, None),
         }
     }
 
-    pub(crate) async fn keep(&self) {
+    pub(crate) async fn run_updates(&self) {
         loop {
-            tokio::time::sleep(CATCH_UP).await;
+            tokio::time::sleep(UPDATE_INTERVAL).await;
             if let Ok(mut rows) = self.rows.try_lock() {
                 self.catch_up(&mut rows);
             }
@@ -122,13 +122,13 @@ impl Index {
     }
 }
 
-impl Subscriber for Index {
-    fn touched(&self, keys: &[Touched]) {
+impl Subscriber for KeyIndex {
+    fn touched(&self, keys: &[KeyNotification]) {
         if let Some(pending) = &mut *lock(&self.pending) {
             pending.extend(keys.iter().filter_map(|touched| match touched {
-                Touched::Key(key) => Update::of(key),
-                Touched::Used(id, at) => Some(Update::Used(*id, *at)),
-                Touched::Version(_) => None,
+                KeyNotification::Key(key) => IndexUpdate::for_key(key),
+                KeyNotification::Used(id, at) => Some(IndexUpdate::Used(*id, *at)),
+                KeyNotification::Version(_) => None,
             }));
         }
     }
@@ -138,9 +138,9 @@ impl Subscriber for Index {
     }
 }
 
-impl Update {
+impl IndexUpdate {
     /// The index update for a changed key, or `None` for a system key, which is never listed.
-    fn of(key: &Key) -> Option<Self> {
+    fn for_key(key: &Key) -> Option<Self> {
         let row = Row {
             name: key.name.as_str().into(),
             labels: key
@@ -153,7 +153,7 @@ impl Update {
             created: key.created_at,
             next_rotation: key.rotation.map_or(Time(u64::MAX), |rotation| rotation.next_at),
             last_used: Time(0),
-            state: key.state.word(),
+            state: key.state.kind(),
             algorithm: key.algorithm,
         };
         (key.namespace != Namespace::system()).then_some(Self::Key(key.id, row))
@@ -162,15 +162,15 @@ impl Update {
 
 impl Rows {
     fn new() -> Self {
-        Self { all: Vec::new(), places: HashMap::new(), asked_at: Instant::now() }
+        Self { all: Vec::new(), row_by_id: HashMap::new(), last_query_at: Instant::now() }
     }
 
     fn read(local: &LocalState) -> Result<Self, Error> {
         let (mut rows, mut last) = (Self::new(), None);
         loop {
-            let keys = local.read(|view| view::all_keys(view, last.as_ref(), READ_AT_ONCE))?;
-            for update in keys.iter().filter_map(Update::of) {
-                rows.take(update);
+            let keys = local.read(|view| view::all_keys(view, last.as_ref(), READ_BATCH_SIZE))?;
+            for update in keys.iter().filter_map(IndexUpdate::for_key) {
+                rows.apply(update);
             }
             last = keys.into_iter().last();
             if last.is_none() {
@@ -179,9 +179,9 @@ impl Rows {
         }
         let mut after = None;
         loop {
-            let (used, last) = local.read(|view| view::last_uses(view, after, READ_AT_ONCE))?;
+            let (used, last) = local.read(|view| view::last_uses(view, after, READ_BATCH_SIZE))?;
             for (id, at) in used {
-                rows.take(Update::Used(id, at));
+                rows.apply(IndexUpdate::Used(id, at));
             }
             after = last;
             if after.is_none() {
@@ -190,17 +190,17 @@ impl Rows {
         }
     }
 
-    fn take(&mut self, update: Update) {
+    fn apply(&mut self, update: IndexUpdate) {
         match update {
-            Update::Key(id, row) => match self.places.get(&id) {
+            IndexUpdate::Key(id, row) => match self.row_by_id.get(&id) {
                 Some(&at) => self.all[at] = Row { last_used: self.all[at].last_used, ..row },
                 None => {
-                    self.places.insert(id, self.all.len());
+                    self.row_by_id.insert(id, self.all.len());
                     self.all.push(row);
                 }
             },
-            Update::Used(id, time) => {
-                if let Some(&at) = self.places.get(&id) {
+            IndexUpdate::Used(id, time) => {
+                if let Some(&at) = self.row_by_id.get(&id) {
                     self.all[at].last_used = self.all[at].last_used.max(time);
                 }
             }
@@ -211,9 +211,9 @@ impl Rows {
         &self,
         namespace: &Namespace,
         filter: &KeyFilter,
-        after: Option<&Place>,
+        after: Option<&ListPosition>,
         limit: usize,
-    ) -> Vec<Place> {
+    ) -> Vec<ListPosition> {
         let namespace = hash(namespace.as_str());
         let owner = filter.owner.as_ref().map(|owner| hash(Some(owner)));
         let label =
@@ -234,9 +234,9 @@ impl Rows {
                 KeyOrder::LastUsed => u64::MAX - row.last_used.0,
                 KeyOrder::NextRotation => row.next_rotation.0,
             };
-            let place = (rank, &*row.name);
-            if (first.len() < limit || Some(&place) < first.peek()) && Some(place) > after {
-                first.push(place);
+            let position = (rank, &*row.name);
+            if (first.len() < limit || Some(&position) < first.peek()) && Some(position) > after {
+                first.push(position);
                 if first.len() > limit {
                     first.pop();
                 }

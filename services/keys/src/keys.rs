@@ -10,42 +10,43 @@ use std::sync::Arc;
 use model::Key;
 use model_types::{KeyName, Right, Scope};
 use pipeline::{
-    CallerRequests, Context, CryptoOperations, EntityKind, Error, LocalState, Sight, SystemChanges,
+    AuthorizationContext, CallerRequests, Context, CryptoOperations, EntityKind, Error, LocalState,
+    SystemChanges,
 };
 use wrapping::Unwrapper;
 
-use crate::cache::{Cache, CacheOptions};
-use crate::index::Index;
+use crate::cache::{CacheOptions, KeyCache};
+use crate::index::KeyIndex;
 
-pub use management::change::Report;
+pub use management::change::CompromiseReport;
 pub use management::create::NewKey;
 pub use management::import::{ImportItem, ImportParameters};
 pub use management::public::PublicVersion;
-pub use management::read::{SeenKey, SeenVersion};
+pub use management::read::{KeyDetails, VersionDetails};
 pub use operations::agree::{AgreeItem, DecapsulateItem, DeriveItem, EncapsulateItem};
 pub use operations::certificates::{CertificateItem, CsrItem, StoredChain};
 pub use operations::decrypt::DecryptItem;
 pub use operations::encrypt::EncryptItem;
 pub use operations::export::ExportItem;
 pub use operations::mac::{MacItem, VerifyMacItem};
-pub use operations::perform::{Job, Output, Performed};
+pub use operations::perform::{OperationItem, OperationOutput, VersionedOutput};
 pub use operations::reencrypt::ReencryptItem;
 pub use operations::sign::{SignItem, Signable, VerifyItem};
 pub use operations::wrap::{UnwrapItem, WrapItem};
 
 /// Manages keys and runs cryptographic operations with them. Clones share the same caches.
 #[derive(Clone, Debug)]
-pub struct Keys {
+pub struct KeyService {
     local: LocalState,
     requests: CallerRequests,
     operations: CryptoOperations,
     system: SystemChanges,
     unwrapper: Unwrapper,
-    cache: Arc<Cache>,
-    index: Arc<Index>,
+    cache: Arc<KeyCache>,
+    index: Arc<KeyIndex>,
 }
 
-impl Keys {
+impl KeyService {
     pub fn new(
         local: LocalState,
         requests: CallerRequests,
@@ -54,7 +55,7 @@ impl Keys {
         unwrapper: Unwrapper,
         cache: CacheOptions,
     ) -> Self {
-        let (cache, index) = (Arc::new(Cache::new(cache)), Arc::<Index>::default());
+        let (cache, index) = (Arc::new(KeyCache::new(cache)), Arc::<KeyIndex>::default());
         local.subscribe(cache.clone());
         local.subscribe(index.clone());
         Self { local, requests, operations, system, unwrapper, cache, index }
@@ -63,31 +64,31 @@ impl Keys {
 
 /// Loads a key from the request's namespace, with any activation or expiry date that has passed
 /// applied to its state.
-fn named(sight: &Sight<'_>, name: &KeyName) -> Result<Key, Error> {
-    Ok(dated(sight, sight.key(name)?.ok_or_else(|| missing(name))?))
+fn load_key(authz: &AuthorizationContext<'_>, name: &KeyName) -> Result<Key, Error> {
+    Ok(apply_dates(authz, authz.key(name)?.ok_or_else(|| key_not_found(name))?))
 }
 
 /// Loads a second key that the request needs, such as a wrapping key. Only callers who have `right`
 /// on that key learn that it is missing.
-fn second(
-    sight: &Sight<'_>,
+fn load_other_key(
+    authz: &AuthorizationContext<'_>,
     name: &KeyName,
     (right, aad): (Right, &[u8]),
 ) -> Result<Arc<Key>, Error> {
-    if let Some(key) = sight.key(name)? {
-        return Ok(Arc::new(dated(sight, key)));
+    if let Some(key) = authz.key(name)? {
+        return Ok(Arc::new(apply_dates(authz, key)));
     }
-    let scope = Scope::Key(sight.request().namespace.clone(), name.clone());
-    sight.permit(right, &scope, Context { aad, ..sight.context() })?;
-    Err(missing(name))
+    let scope = Scope::Key(authz.request().namespace.clone(), name.clone());
+    authz.require(right, &scope, Context { aad, ..authz.policy_context() })?;
+    Err(key_not_found(name))
 }
 
-fn missing(name: &KeyName) -> Error {
+fn key_not_found(name: &KeyName) -> Error {
     Error::not_found(EntityKind::Key, format!("the key {name}"))
 }
 
-fn dated(sight: &Sight<'_>, key: Key) -> Key {
-    let key = key.at(sight.now());
-    sight.holds_until(key.next_date());
+fn apply_dates(authz: &AuthorizationContext<'_>, key: Key) -> Key {
+    let key = key.as_of(authz.now());
+    authz.expire_at(key.next_transition_at());
     key
 }

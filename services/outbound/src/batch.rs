@@ -7,16 +7,16 @@ use values::{AuditEntry, Time};
 
 /// One or more audit records, in log order.
 #[derive(Clone, Debug)]
-pub struct Batch {
+pub struct SinkBatch {
     pub origin: String,
     /// The name of the sending node.
     pub node: String,
-    pub records: Vec<Record>,
+    pub records: Vec<SinkRecord>,
 }
 
 /// An audit record prepared for delivery, or a marker for a gap of pruned records.
 #[derive(Clone, Debug)]
-pub struct Record {
+pub struct SinkRecord {
     pub(crate) leaves: Range<u64>,
     pub(crate) at: Time,
     pub(crate) action: String,
@@ -27,7 +27,7 @@ pub struct Record {
     pub(crate) json: String,
 }
 
-impl Record {
+impl SinkRecord {
     pub fn entry(entry: AuditEntry) -> Self {
         Self {
             json: serde_json::to_string(&entry).expect("an entry is plain data"),
@@ -50,7 +50,7 @@ impl Record {
     }
 }
 
-impl Batch {
+impl SinkBatch {
     pub(crate) fn lines(&self) -> String {
         self.records.iter().flat_map(|record| [&record.json, "\n"]).collect()
     }

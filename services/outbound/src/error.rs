@@ -7,41 +7,41 @@ use std::time::Duration;
 /// Why a destination is invalid. Each message is meant to follow the option's name, and never
 /// includes its value.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-pub enum Unfit {
+pub enum DestinationError {
     #[error("must be `https://host[:port][/path]` or the same with `http`, without a user")]
     Url,
     #[error("must be `host:port`")]
     Address,
     #[error("must begin with `https://`: plain HTTP goes to loopback only")]
-    Plain,
+    InsecureHttp,
     #[error(
         "names a host that `hosts` in the node's configuration does not list: that of [audit] for sinks and witnesses, that of [access] for issuers"
     )]
-    Unlisted,
+    HostNotAllowed,
     #[error("leads to a link-local address, where clouds keep credentials")]
     LinkLocal,
     #[error(
         "needs authorities to trust: certificates in PEM as `ca` (of an issuer: `ca_pem`), or a list of the node's system"
     )]
-    Authorities,
+    NoTrustedCa,
     #[error(
         "must name a file inside the directory set as `files` in the node's [audit] section, \
          without `..`"
     )]
-    Outside,
+    OutsideDirectory,
     #[error("must name a regular file, and must not go through a link")]
-    NoFile,
+    NotRegularFile,
 }
 
 /// Why an outbound request or a write to a file sink failed.
 #[derive(Debug, thiserror::Error)]
-pub enum Undelivered {
+pub enum SendError {
     #[error("it {0}")]
-    Unfit(#[from] Unfit),
+    DestinationError(#[from] DestinationError),
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error("no answer within {0:?}")]
-    Silent(Duration),
+    Timeout(Duration),
     #[error("it answers with status {status}")]
     Refused { status: u16, retry_after: Option<Duration> },
     /// The receiver objects to the records themselves, so sending them again is unlikely to help.
@@ -71,20 +71,22 @@ pub enum Undelivered {
     #[error("it has cosigned another history of this log")]
     Forked,
     #[error("the disk is almost full, and the remaining space is reserved for the node's own data")]
-    NoRoom,
+    DiskFull,
     #[error("the file has other content, which rotation would delete")]
     ForeignFile,
     #[error(
         "it sent a response, which no syslog receiver does: check the port and the `tls` option"
     )]
-    NoSyslog,
+    NotSyslog,
 }
 
-impl From<rustix::io::Errno> for Undelivered {
+impl From<rustix::io::Errno> for SendError {
     fn from(errno: rustix::io::Errno) -> Self {
         use rustix::io::Errno;
         match errno {
-            Errno::LOOP | Errno::NOTDIR | Errno::ISDIR | Errno::NXIO => Unfit::NoFile.into(),
+            Errno::LOOP | Errno::NOTDIR | Errno::ISDIR | Errno::NXIO => {
+                DestinationError::NotRegularFile.into()
+            }
             other => Self::Io(other.into()),
         }
     }

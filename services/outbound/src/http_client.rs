@@ -9,17 +9,17 @@ use http::{HeaderMap, Method, Request, Response, Uri};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper_util::rt::TokioIo;
 
-use crate::error::{Undelivered, Unfit};
+use crate::error::{DestinationError, SendError};
 use crate::proxy::Proxy;
-use crate::remote::{ATTEMPT, Hosts, Remote};
+use crate::remote::{ATTEMPT_TIMEOUT, AllowedHosts, RemoteEndpoint};
 use crate::tls::ClientCertificate;
 
-const ANSWER_MAX: usize = 64 << 10;
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
 
 /// An HTTP or HTTPS URL that the node's configuration allows it to connect to.
 #[derive(Clone, Debug)]
 pub struct Url {
-    remote: Remote,
+    remote: RemoteEndpoint,
     authority: String,
     pub(crate) path: String,
     /// The query string including the leading `?`, or empty.
@@ -27,28 +27,32 @@ pub struct Url {
 }
 
 impl Url {
-    pub fn parse(text: &str, ca: Option<&str>, hosts: &Hosts) -> Result<Self, Unfit> {
-        let uri: Uri = text.parse().map_err(|_| Unfit::Url)?;
-        let authority = uri.authority().ok_or(Unfit::Url)?.to_string();
-        let (host, port) = Hosts::entry(&authority).ok_or(Unfit::Url)?;
+    pub fn parse(
+        text: &str,
+        ca: Option<&str>,
+        hosts: &AllowedHosts,
+    ) -> Result<Self, DestinationError> {
+        let uri: Uri = text.parse().map_err(|_| DestinationError::Url)?;
+        let authority = uri.authority().ok_or(DestinationError::Url)?.to_string();
+        let (host, port) = AllowedHosts::parse_entry(&authority).ok_or(DestinationError::Url)?;
         let remote = match uri.scheme_str() {
-            Some("https") => Remote::new(host, port.unwrap_or(443), hosts)?.with_tls(ca)?,
-            Some("http") => Remote::new(host, port.unwrap_or(80), hosts)?,
-            _ => return Err(Unfit::Url),
+            Some("https") => RemoteEndpoint::new(host, port.unwrap_or(443), hosts)?.with_tls(ca)?,
+            Some("http") => RemoteEndpoint::new(host, port.unwrap_or(80), hosts)?,
+            _ => return Err(DestinationError::Url),
         };
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         Ok(Self { remote, authority, path: uri.path().to_owned(), query })
     }
 
     /// Fails unless the URL uses TLS or loopback, which keeps the traffic confidential.
-    pub fn private(self) -> Result<Self, Unfit> {
-        if self.remote.is_private() { Ok(self) } else { Err(Unfit::Plain) }
+    pub fn require_confidential(self) -> Result<Self, DestinationError> {
+        if self.remote.is_confidential() { Ok(self) } else { Err(DestinationError::InsecureHttp) }
     }
 
     /// Connects through `proxy`, unless the host is exempt from it.
     #[must_use]
-    pub fn through(self, proxy: Option<&Proxy>) -> Self {
-        Self { remote: self.remote.through(proxy), ..self }
+    pub fn with_proxy(self, proxy: Option<&Proxy>) -> Self {
+        Self { remote: self.remote.with_proxy(proxy), ..self }
     }
 
     /// Presents this client certificate if the server requests one.
@@ -63,11 +67,11 @@ impl Url {
     }
 
     /// Starts building a POST request.
-    pub(crate) fn request(&self, path: &str, media_type: &str) -> http::request::Builder {
-        self.head(Method::POST, path).header(CONTENT_TYPE, media_type)
+    pub(crate) fn post_builder(&self, path: &str, media_type: &str) -> http::request::Builder {
+        self.request_builder(Method::POST, path).header(CONTENT_TYPE, media_type)
     }
 
-    pub(crate) fn head(&self, method: Method, path: &str) -> http::request::Builder {
+    pub(crate) fn request_builder(&self, method: Method, path: &str) -> http::request::Builder {
         Request::builder()
             .method(method)
             .uri(format!("{path}{}", self.query))
@@ -82,7 +86,7 @@ impl Url {
         &self,
         head: http::request::Builder,
         body: String,
-    ) -> Result<Response<Bytes>, Undelivered> {
+    ) -> Result<Response<Bytes>, SendError> {
         Ok(self.exchange(head, body).await?.map(Result::unwrap_or_default))
     }
 
@@ -91,22 +95,22 @@ impl Url {
         &self,
         head: http::request::Builder,
         body: String,
-    ) -> Result<Response<Result<Bytes, Undelivered>>, Undelivered> {
+    ) -> Result<Response<Result<Bytes, SendError>>, SendError> {
         let request = head.body(Full::new(Bytes::from(body))).map_err(io::Error::other)?;
         let exchange = |stream| async {
             let handshake = hyper::client::conn::http1::Builder::new()
                 .title_case_headers(true)
                 .handshake(TokioIo::new(stream));
             let (mut sender, connection) = handshake.await.map_err(io::Error::other)?;
-            let answer = async move {
+            let response = async move {
                 let (head, body) =
                     sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
-                let body = match Limited::new(body, ANSWER_MAX).collect().await {
+                let body = match Limited::new(body, RESPONSE_BYTES_MAX).collect().await {
                     Ok(body) => Ok(body.to_bytes()),
                     Err(error) if error.is::<LengthLimitError>() => {
-                        Err(Undelivered::TooLong(ANSWER_MAX))
+                        Err(SendError::TooLong(RESPONSE_BYTES_MAX))
                     }
-                    Err(_) => Err(Undelivered::BrokenOff),
+                    Err(_) => Err(SendError::BrokenOff),
                 };
                 Ok(Response::from_parts(head, body))
             };
@@ -115,20 +119,20 @@ impl Url {
                 drop(connection.await);
                 std::future::pending().await
             };
-            tokio::select! { answer = answer => answer, never = driven => never }
+            tokio::select! { response = response => response, never = driven => never }
         };
-        self.remote.talk(ATTEMPT, exchange).await
+        self.remote.with_connection(ATTEMPT_TIMEOUT, exchange).await
     }
 }
 
 /// Returns the body of a 2xx response, or an error for any other status.
-pub(crate) fn accepted<B>(answer: Response<B>) -> Result<B, Undelivered> {
-    if answer.status().is_success() {
-        return Ok(answer.into_body());
+pub(crate) fn success_body<B>(response: Response<B>) -> Result<B, SendError> {
+    if response.status().is_success() {
+        return Ok(response.into_body());
     }
-    Err(Undelivered::Refused {
-        status: answer.status().as_u16(),
-        retry_after: retry_after(answer.headers()),
+    Err(SendError::Refused {
+        status: response.status().as_u16(),
+        retry_after: retry_after(response.headers()),
     })
 }
 

@@ -8,37 +8,33 @@ use http::header::{ACCEPT, AUTHORIZATION};
 use http::{HeaderValue, Method};
 use tokio::time::timeout;
 
-use crate::error::Undelivered;
-use crate::http_client::{Url, accepted};
+use crate::error::SendError;
+use crate::http_client::{Url, success_body};
 
 const JSON: &str = "application/json";
 /// The `Accept` header. Kubernetes responds with 406 unless it includes the JWKS media type.
-const ANSWERS: &str = "application/json, application/jwk-set+json";
+const ACCEPTED_TYPES: &str = "application/json, application/jwk-set+json";
 /// The timeout for a whole request, including DNS. It is shorter than for audit sinks, because a
 /// caller is waiting.
-const PATIENCE: Duration = Duration::from_secs(5);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Url {
     /// Sends a GET request and returns the unparsed body of a successful response.
-    pub async fn get_json(&self, bearer: Option<&str>) -> Result<Bytes, Undelivered> {
-        self.ask(self.head(Method::GET, &self.path), bearer, String::new()).await
+    pub async fn get_json(&self, bearer: Option<&str>) -> Result<Bytes, SendError> {
+        self.send_json(self.request_builder(Method::GET, &self.path), bearer, String::new()).await
     }
 
     /// Sends a POST request and returns the unparsed body of a successful response.
-    pub async fn post_json(
-        &self,
-        bearer: Option<&str>,
-        body: String,
-    ) -> Result<Bytes, Undelivered> {
-        self.ask(self.request(&self.path, JSON), bearer, body).await
+    pub async fn post_json(&self, bearer: Option<&str>, body: String) -> Result<Bytes, SendError> {
+        self.send_json(self.post_builder(&self.path, JSON), bearer, body).await
     }
 
-    async fn ask(
+    async fn send_json(
         &self,
         mut head: http::request::Builder,
         bearer: Option<&str>,
         body: String,
-    ) -> Result<Bytes, Undelivered> {
+    ) -> Result<Bytes, SendError> {
         if let Some(bearer) = bearer {
             // A token that was read from a file may end with a line break.
             let mut value = HeaderValue::try_from(format!("Bearer {}", bearer.trim()))
@@ -46,8 +42,10 @@ impl Url {
             value.set_sensitive(true);
             head = head.header(AUTHORIZATION, value);
         }
-        let answer = timeout(PATIENCE, self.exchange(head.header(ACCEPT, ANSWERS), body)).await;
-        accepted(answer.map_err(|_| Undelivered::Silent(PATIENCE))??)?
+        let response =
+            timeout(REQUEST_TIMEOUT, self.exchange(head.header(ACCEPT, ACCEPTED_TYPES), body))
+                .await;
+        success_body(response.map_err(|_| SendError::Timeout(REQUEST_TIMEOUT))??)?
     }
 }
 
@@ -58,20 +56,20 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::remote::Hosts;
+    use crate::remote::AllowedHosts;
     use crate::tests::serve;
 
     async fn issuer() -> (TcpListener, Url) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/keys?v=1", listener.local_addr().unwrap());
-        (listener, Url::parse(&url, None, &Hosts(None)).unwrap())
+        (listener, Url::parse(&url, None, &AllowedHosts(None)).unwrap())
     }
 
     #[tokio::test]
-    async fn only_the_whole_body_of_a_success_is_an_answer() {
+    async fn only_complete_successful_responses_are_accepted() {
         let (listener, url) = issuer().await;
         let long = |bytes| format!("200 OK\r\n\r\n{}", " ".repeat(bytes));
-        for (answer, expected) in [
+        for (response, expected) in [
             (&*long(65_536), "Ok(65536)"),
             (&long(65_537), "Err(TooLong(65536))"),
             ("200 OK\r\nContent-Length: 9\r\n\r\n{}", "Err(BrokenOff)"),
@@ -82,30 +80,33 @@ mod tests {
                 "Err(Refused { status: 500, retry_after: None })",
             ),
         ] {
-            let (body, heard) =
-                tokio::join!(url.get_json(None), serve(&listener, "\r\n\r\n", answer));
+            let (body, request) =
+                tokio::join!(url.get_json(None), serve(&listener, "\r\n\r\n", response));
             assert_eq!(format!("{:?}", body.map(|it| it.len())), expected);
             assert!(
-                heard.starts_with("GET /keys?v=1 ") && heard.contains("jwk-set+json"),
-                "{heard}"
+                request.starts_with("GET /keys?v=1 ") && request.contains("jwk-set+json"),
+                "{request}"
             );
-            assert!(!heard.contains("Authorization") && !heard.contains("Content-"), "{heard}");
+            assert!(
+                !request.contains("Authorization") && !request.contains("Content-"),
+                "{request}"
+            );
         }
     }
 
     #[tokio::test]
     async fn a_post_carries_its_body_and_a_token_of_one_line() {
         let (listener, url) = issuer().await;
-        let (body, heard) = tokio::join!(
+        let (body, request) = tokio::join!(
             url.post_json(Some("secret\n"), "[7]".into()),
             serve(&listener, "\r\n\r\n[7]", "201 Created\r\n\r\n{}")
         );
         assert_eq!(body.unwrap(), "{}");
         for line in ["POST /keys", "Authorization: Bearer secret\r\n", "Type: application/json"] {
-            assert!(heard.contains(line), "{heard}");
+            assert!(request.contains(line), "{request}");
         }
-        let refused = url.get_json(Some("secret\r\nX: y")).await.unwrap_err();
-        assert_eq!(refused.to_string(), "the token for it is not one line of text");
+        let error = url.get_json(Some("secret\r\nX: y")).await.unwrap_err();
+        assert_eq!(error.to_string(), "the token for it is not one line of text");
     }
 
     #[tokio::test]
@@ -120,14 +121,14 @@ mod tests {
         };
         let began = Instant::now();
         let (body, _open) = tokio::join!(url.get_json(None), stalls);
-        assert!(matches!(body, Err(Undelivered::Silent(_))), "{body:?}");
+        assert!(matches!(body, Err(SendError::Timeout(_))), "{body:?}");
         assert_eq!(began.elapsed().as_secs(), 5);
     }
 
     #[test]
-    fn a_host_is_told_in_one_spelling() {
+    fn hosts_are_normalized() {
         for (url, host) in [("http://ID.Example:8/a", "id.example"), ("http://[::1]", "::1")] {
-            assert_eq!(Url::parse(url, None, &Hosts(None)).unwrap().host(), host);
+            assert_eq!(Url::parse(url, None, &AllowedHosts(None)).unwrap().host(), host);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Outbound traffic: audit records to sinks, checkpoints to witnesses, and requests to issuers.
 //!
-//! API callers choose the destinations, so the node's configuration restricts them with [`Hosts`]
-//! and [`Folder`]. Every attempt has a timeout. Errors never include the remote response, except
+//! API callers choose the destinations, so the node's configuration restricts them with [`AllowedHosts`]
+//! and [`SinkDirectory`]. Every attempt has a timeout. Errors never include the remote response, except
 //! for the start of a sink's reason for rejecting a batch.
 //!
 //! This crate has no access to the replicated state and leaves retries to its callers.
@@ -24,13 +24,13 @@ mod tests;
 mod tls;
 mod witness;
 
-pub use batch::{Batch, Record};
-pub use error::{Undelivered, Unfit};
+pub use batch::{SinkBatch, SinkRecord};
+pub use error::{DestinationError, SendError};
 pub use file::LogFile;
 pub use http_client::Url;
 pub use proxy::{NoProxy, Proxy};
-pub use remote::{Hosts, Remote};
-pub use sink_client::{Outlet, SinkSecrets};
-pub use sink_directory::Folder;
+pub use remote::{AllowedHosts, RemoteEndpoint};
+pub use sink_client::{SinkClient, SinkSecrets};
+pub use sink_directory::SinkDirectory;
 pub use tls::ClientCertificate;
-pub use witness::{Added, add_checkpoint};
+pub use witness::{WitnessResponse, add_checkpoint};

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::batch::{Batch, Record};
+use crate::batch::{SinkBatch, SinkRecord};
 
 pub(crate) const PATH: &str = "/v1/logs";
 
-pub(crate) fn request(batch: &Batch) -> String {
+pub(crate) fn request(batch: &SinkBatch) -> String {
     let resource = [
         ("service.name", "strongroom"),
         ("service.instance.id", &batch.node),
@@ -26,7 +26,7 @@ pub(crate) fn request(batch: &Batch) -> String {
 
 /// Encodes one record as an OTLP `LogRecord`. OTLP's JSON uses strings for 64-bit integers and
 /// numbers for enums.
-fn log_record(record: &Record) -> Value {
+fn log_record(record: &SinkRecord) -> Value {
     let (number, word) = if record.is_warning { (13, "WARN") } else { (9, "INFO") };
     json!({
         "timeUnixNano": record.at.0.saturating_mul(1_000_000).to_string(),
@@ -45,8 +45,8 @@ fn attribute(key: &str, kind: &str, value: &str) -> Value {
 }
 
 /// Returns how many records the collector dropped, according to its successful response.
-pub(crate) fn rejected(answer: &[u8]) -> u64 {
-    let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
-    let count = &answer["partialSuccess"]["rejectedLogRecords"];
+pub(crate) fn rejected_count(response: &[u8]) -> u64 {
+    let response: Value = serde_json::from_slice(response).unwrap_or_default();
+    let count = &response["partialSuccess"]["rejectedLogRecords"];
     count.as_u64().or_else(|| count.as_str()?.parse().ok()).unwrap_or(0)
 }

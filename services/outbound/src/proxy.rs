@@ -1,4 +1,4 @@
-//! An HTTP proxy, through which connections are tunnelled with `CONNECT` (RFC 9110, section 9.3.6).
+//! An HTTP proxy, through which connections are tunnelled with `CONNECT_TIMEOUT` (RFC 9110, section 9.3.6).
 
 use std::io;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use zeroize::Zeroizing;
 
-use crate::error::Undelivered;
+use crate::error::SendError;
 
 const RESPONSE_HEAD_MAX: usize = 8 << 10;
 
@@ -57,11 +57,11 @@ impl Proxy {
         !self.exceptions.iter().any(|exception| exception.matches(host))
     }
 
-    pub(crate) async fn tunnel(&self, host: &str, port: u16) -> Result<TcpStream, Undelivered> {
+    pub(crate) async fn tunnel(&self, host: &str, port: u16) -> Result<TcpStream, SendError> {
         let target =
             if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
         let result = self.connect(&target).await;
-        result.map_err(|cause| Undelivered::Proxy { address: self.address.clone(), cause })
+        result.map_err(|cause| SendError::Proxy { address: self.address.clone(), cause })
     }
 
     async fn connect(&self, target: &str) -> io::Result<TcpStream> {

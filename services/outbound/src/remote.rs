@@ -8,13 +8,13 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 
-use crate::error::{Undelivered, Unfit};
+use crate::error::{DestinationError, SendError};
 use crate::proxy::Proxy;
 use crate::tls::{ClientCertificate, Tls};
 
 /// The timeout for one outbound request, including connecting.
-pub(crate) const ATTEMPT: Duration = Duration::from_secs(10);
-const CONNECT: Duration = Duration::from_secs(3);
+pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -22,11 +22,11 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 /// The hosts that a node may connect to, each optionally restricted to one port. `None` allows all
 /// hosts.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Hosts(pub Option<Vec<(String, Option<u16>)>>);
+pub struct AllowedHosts(pub Option<Vec<(String, Option<u16>)>>);
 
-impl Hosts {
+impl AllowedHosts {
     /// Reads `host` or `host:port`.
-    pub fn entry(text: &str) -> Option<(String, Option<u16>)> {
+    pub fn parse_entry(text: &str) -> Option<(String, Option<u16>)> {
         let authority: Authority = text.parse().ok().filter(|_| !text.contains('@'))?;
         let port = if authority.host() == text {
             None
@@ -36,7 +36,7 @@ impl Hosts {
         Some((model_types::host::canonical(authority.host().trim_matches(['[', ']'])).ok()?, port))
     }
 
-    fn allow(&self, host: &str, port: u16) -> bool {
+    fn allows(&self, host: &str, port: u16) -> bool {
         self.0.as_ref().is_none_or(|all| {
             all.iter().any(|it| it.0 == host && it.1.is_none_or(|only| only == port))
         })
@@ -45,32 +45,38 @@ impl Hosts {
 
 /// An allowed host and port, with the TLS and proxy settings for connecting to it.
 #[derive(Clone, Debug)]
-pub struct Remote {
+pub struct RemoteEndpoint {
     pub(crate) host: String,
     port: u16,
     tls: Option<Tls>,
     proxy: Option<Proxy>,
 }
 
-impl Remote {
+impl RemoteEndpoint {
     /// Reads `host:port`.
-    pub fn parse(address: &str, hosts: &Hosts) -> Result<Self, Unfit> {
-        let Some((host, Some(port))) = Hosts::entry(address) else { return Err(Unfit::Address) };
+    pub fn parse(address: &str, hosts: &AllowedHosts) -> Result<Self, DestinationError> {
+        let Some((host, Some(port))) = AllowedHosts::parse_entry(address) else {
+            return Err(DestinationError::Address);
+        };
         Self::new(host, port, hosts)
     }
 
-    pub(crate) fn new(host: String, port: u16, hosts: &Hosts) -> Result<Self, Unfit> {
+    pub(crate) fn new(
+        host: String,
+        port: u16,
+        hosts: &AllowedHosts,
+    ) -> Result<Self, DestinationError> {
         if host.parse().is_ok_and(is_link_local) {
-            return Err(Unfit::LinkLocal);
+            return Err(DestinationError::LinkLocal);
         }
         hosts
-            .allow(&host, port)
+            .allows(&host, port)
             .then_some(Self { host, port, tls: None, proxy: None })
-            .ok_or(Unfit::Unlisted)
+            .ok_or(DestinationError::HostNotAllowed)
     }
 
     /// Enables TLS, trusting the CAs in `ca` or, by default, the system trust store.
-    pub fn with_tls(self, ca: Option<&str>) -> Result<Self, Unfit> {
+    pub fn with_tls(self, ca: Option<&str>) -> Result<Self, DestinationError> {
         Ok(Self { tls: Some(Tls::trusting(ca)?), ..self })
     }
 
@@ -85,28 +91,28 @@ impl Remote {
 
     /// Connects through the proxy, unless this host is one of its exceptions.
     #[must_use]
-    pub fn through(self, proxy: Option<&Proxy>) -> Self {
+    pub fn with_proxy(self, proxy: Option<&Proxy>) -> Self {
         Self { proxy: proxy.filter(|it| it.applies_to(&self.host)).cloned(), ..self }
     }
 
-    pub(crate) fn is_private(&self) -> bool {
+    pub(crate) fn is_confidential(&self) -> bool {
         self.tls.is_some()
             || self.host == "localhost"
             || self.host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
     }
 
     /// Opens a new connection and runs the given exchange on it, all within `time_limit`.
-    pub(crate) async fn talk<T, F: Future<Output = Result<T, Undelivered>>>(
+    pub(crate) async fn with_connection<T, F: Future<Output = Result<T, SendError>>>(
         &self,
         time_limit: Duration,
-        say: impl FnOnce(Box<dyn Stream>) -> F,
-    ) -> Result<T, Undelivered> {
-        timeout(time_limit, async { say(self.connect().await?).await })
+        exchange: impl FnOnce(Box<dyn Stream>) -> F,
+    ) -> Result<T, SendError> {
+        timeout(time_limit, async { exchange(self.connect().await?).await })
             .await
-            .unwrap_or(Err(Undelivered::Silent(time_limit)))
+            .unwrap_or(Err(SendError::Timeout(time_limit)))
     }
 
-    async fn connect(&self) -> Result<Box<dyn Stream>, Undelivered> {
+    async fn connect(&self) -> Result<Box<dyn Stream>, SendError> {
         let stream = match &self.proxy {
             Some(proxy) => proxy.tunnel(&self.host, self.port).await?,
             None => self.dial().await?,
@@ -116,15 +122,15 @@ impl Remote {
         Ok(Box::new(tls.connect(&self.host, stream).await?))
     }
 
-    async fn dial(&self) -> Result<TcpStream, Undelivered> {
-        let mut failure = Unfit::LinkLocal.into();
+    async fn dial(&self) -> Result<TcpStream, SendError> {
+        let mut failure = DestinationError::LinkLocal.into();
         for address in
             lookup_host((&*self.host, self.port)).await?.filter(|it| !is_link_local(it.ip()))
         {
-            failure = match timeout(CONNECT, TcpStream::connect(address)).await {
+            failure = match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) => error.into(),
-                Err(_) => Undelivered::Silent(CONNECT),
+                Err(_) => SendError::Timeout(CONNECT_TIMEOUT),
             };
         }
         Err(failure)

@@ -8,23 +8,23 @@ use crypto::SecretBytes;
 use crypto::tag::TagKey;
 use values::SyslogFraming;
 
-use crate::batch::Batch;
-use crate::error::Undelivered;
+use crate::batch::SinkBatch;
+use crate::error::SendError;
 use crate::file::LogFile;
-use crate::http_client::{Url, accepted};
-use crate::remote::Remote;
+use crate::http_client::{Url, success_body};
+use crate::remote::RemoteEndpoint;
 use crate::{otlp, syslog};
 
-type Sending<'a> = Pin<Box<dyn Future<Output = Result<u64, Undelivered>> + Send + 'a>>;
+type SendFuture<'a> = Pin<Box<dyn Future<Output = Result<u64, SendError>> + Send + 'a>>;
 
 /// The maximum number of characters to show from a receiver's error message.
 const MESSAGE_MAX: usize = 200;
 
 /// Delivers batches of audit records to one sink.
 #[derive(Debug)]
-pub enum Outlet {
+pub enum SinkClient {
     File(LogFile),
-    Syslog(Remote, SyslogFraming),
+    Syslog(RemoteEndpoint, SyslogFraming),
     Webhook(Url),
     Otlp(Url),
 }
@@ -38,9 +38,9 @@ pub struct SinkSecrets {
     pub header: Option<(String, SecretBytes)>,
 }
 
-impl Outlet {
+impl SinkClient {
     /// Delivers the batch. Returns the number of records that the receiver reports as dropped.
-    pub fn send<'a>(&'a self, batch: Batch, secrets: &'a SinkSecrets) -> Sending<'a> {
+    pub fn send<'a>(&'a self, batch: SinkBatch, secrets: &'a SinkSecrets) -> SendFuture<'a> {
         Box::pin(async move {
             match self {
                 Self::File(file) => {
@@ -58,10 +58,14 @@ impl Outlet {
     }
 }
 
-async fn call_webhook(url: &Url, batch: &Batch, secrets: &SinkSecrets) -> Result<(), Undelivered> {
+async fn call_webhook(
+    url: &Url,
+    batch: &SinkBatch,
+    secrets: &SinkSecrets,
+) -> Result<(), SendError> {
     let (body, leaves) = (batch.lines(), batch.leaves());
     let mut head = url
-        .request(&url.path, values::JSON_LINES)
+        .post_builder(&url.path, values::JSON_LINES)
         .header("x-strongroom-origin", &batch.origin)
         .header("x-strongroom-leaves", format!("{}-{}", leaves.start, leaves.end - 1));
     if let Some(secret) = &secrets.hmac_key {
@@ -71,19 +75,23 @@ async fn call_webhook(url: &Url, batch: &Batch, secrets: &SinkSecrets) -> Result
     post(url, head, body, batch, secrets).await.map(drop)
 }
 
-async fn export_logs(url: &Url, batch: &Batch, secrets: &SinkSecrets) -> Result<u64, Undelivered> {
+async fn export_logs(
+    url: &Url,
+    batch: &SinkBatch,
+    secrets: &SinkSecrets,
+) -> Result<u64, SendError> {
     let head =
-        url.request(if url.path == "/" { otlp::PATH } else { &url.path }, "application/json");
-    Ok(otlp::rejected(&post(url, head, otlp::request(batch), batch, secrets).await?))
+        url.post_builder(if url.path == "/" { otlp::PATH } else { &url.path }, "application/json");
+    Ok(otlp::rejected_count(&post(url, head, otlp::request(batch), batch, secrets).await?))
 }
 
 async fn post(
     url: &Url,
     mut head: http::request::Builder,
     body: String,
-    batch: &Batch,
+    batch: &SinkBatch,
     secrets: &SinkSecrets,
-) -> Result<Bytes, Undelivered> {
+) -> Result<Bytes, SendError> {
     if let Some((name, value)) = &secrets.header {
         head = value.expose(|value| head.header(name, value));
     }
@@ -92,9 +100,9 @@ async fn post(
     // A 413 is only final for a single record. Otherwise the caller retries with a smaller batch.
     if matches!(status, 400 | 409 | 422) || (status == 413 && batch.records.len() == 1) {
         let message = error_message(response.body(), secrets);
-        return Err(Undelivered::BatchRejected { status, leaves: batch.leaves(), message });
+        return Err(SendError::BatchRejected { status, leaves: batch.leaves(), message });
     }
-    accepted(response)
+    success_body(response)
 }
 
 /// Reduces a receiver's error body to one short, printable line. Auditors can read it, so any

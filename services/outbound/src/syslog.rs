@@ -13,9 +13,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout};
 use values::SyslogFraming;
 
-use crate::batch::{Batch, Record};
-use crate::error::Undelivered;
-use crate::remote::{ATTEMPT, Remote, Stream};
+use crate::batch::{SinkBatch, SinkRecord};
+use crate::error::SendError;
+use crate::remote::{ATTEMPT_TIMEOUT, RemoteEndpoint, Stream};
 
 const LOG_AUDIT: u8 = 13;
 const WARNING: u8 = 4;
@@ -23,35 +23,35 @@ const INFORMATIONAL: u8 = 6;
 /// The maximum size of a syslog message. By default, rsyslog splits longer messages in two.
 const MESSAGE_MAX: usize = 8_096;
 /// The fields to drop from an oversized message, least useful first.
-const SPARED: [&str; 4] = ["bytes", "rests_on", "details", "keys"];
+const DROPPABLE_FIELDS: [&str; 4] = ["bytes", "rests_on", "details", "keys"];
 /// How long the other side may take to react, in addition to the time that connecting took.
 const REACTION_TIME: Duration = Duration::from_millis(250);
 
 pub(crate) async fn send(
-    remote: &Remote,
+    remote: &RemoteEndpoint,
     framing: SyslogFraming,
-    batch: &Batch,
-) -> Result<(), Undelivered> {
+    batch: &SinkBatch,
+) -> Result<(), SendError> {
     let frames: String =
         batch.records.iter().map(|record| frame(&batch.node, framing, record)).collect();
     let attempt = async |hold| {
         let (started, frames) = (Instant::now(), frames.as_bytes());
         remote
-            .talk(ATTEMPT + hold, move |stream| {
+            .with_connection(ATTEMPT_TIMEOUT + hold, move |stream| {
                 transmit(stream, frames, hold + REACTION_TIME + started.elapsed())
             })
             .await
     };
     // A late close comes from a slow receiver, or from a balancer that gave up on its backend. If we wait longer
     // than that, only the balancer closes first. The price is that a slow receiver gets the batch twice.
-    if let Close::Late(delay) = attempt(Duration::ZERO).await? {
+    if let CloseTiming::Late(delay) = attempt(Duration::ZERO).await? {
         attempt(2 * delay).await?;
     }
     Ok(())
 }
 
 /// How quickly the receiver closed the connection after we closed our side.
-enum Close {
+enum CloseTiming {
     Prompt,
     Late(Duration),
 }
@@ -60,22 +60,22 @@ async fn transmit(
     mut stream: Box<dyn Stream>,
     frames: &[u8],
     hold: Duration,
-) -> Result<Close, Undelivered> {
+) -> Result<CloseTiming, SendError> {
     stream.write_all(frames).await?;
     stream.flush().await?;
     if let Ok(result) = timeout(hold, wait_for_close(&mut stream)).await {
-        return result.and(Err(Undelivered::ClosedEarly));
+        return result.and(Err(SendError::ClosedEarly));
     }
     stream.shutdown().await?;
     let closed_at = Instant::now();
     wait_for_close(&mut stream).await?;
     let delay = closed_at.elapsed();
-    Ok(if delay <= hold { Close::Prompt } else { Close::Late(delay) })
+    Ok(if delay <= hold { CloseTiming::Prompt } else { CloseTiming::Late(delay) })
 }
 
-async fn wait_for_close(stream: &mut Box<dyn Stream>) -> Result<(), Undelivered> {
+async fn wait_for_close(stream: &mut Box<dyn Stream>) -> Result<(), SendError> {
     match stream.read_u8().await {
-        Ok(_) => Err(Undelivered::NoSyslog),
+        Ok(_) => Err(SendError::NotSyslog),
         // An EOF without TLS `close_notify` also counts as a clean close, because many receivers
         // omit it.
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
@@ -86,12 +86,12 @@ async fn wait_for_close(stream: &mut Box<dyn Stream>) -> Result<(), Undelivered>
 pub(crate) fn frame(
     node: &str,
     framing: SyslogFraming,
-    Record { at, action, is_warning, json, .. }: &Record,
+    SinkRecord { at, action, is_warning, json, .. }: &SinkRecord,
 ) -> String {
     let priority = 8 * LOG_AUDIT + if *is_warning { WARNING } else { INFORMATIONAL };
     let head = format!("<{priority}>1 {at} {node} strongroom - {action:.32} - ");
-    let mut message = ascii(json);
-    for field in SPARED {
+    let mut message = escape_non_ascii(json);
+    for field in DROPPABLE_FIELDS {
         if head.len() + message.len() > MESSAGE_MAX {
             let mut fields: Map<_, _> =
                 serde_json::from_str(&message).expect("it was written as an object");
@@ -101,7 +101,7 @@ pub(crate) fn frame(
             // Sort the keys for stable output. Their order otherwise depends on which `serde_json`
             // features other crates enable.
             fields.sort_all_objects();
-            message = ascii(&fields.to_string());
+            message = escape_non_ascii(&fields.to_string());
         }
     }
     match framing {
@@ -112,7 +112,7 @@ pub(crate) fn frame(
 
 /// Escapes all non-ASCII characters. Syslog requires a byte order mark before UTF-8 text, which
 /// JSON parsers reject.
-fn ascii(json: &str) -> String {
+fn escape_non_ascii(json: &str) -> String {
     json.encode_utf16().fold(String::with_capacity(json.len()), |mut text, unit| {
         match u8::try_from(unit).ok().filter(u8::is_ascii) {
             Some(byte) => text.push(byte.into()),

@@ -12,12 +12,12 @@ use values::{AuditEntry, SyslogFraming};
 
 use crate::*;
 
-fn record(index: u64, leaf: Leaf) -> Record {
-    Record::entry(AuditEntry::of(index, &leaf.clone().into_bytes(), leaf, false))
+fn record(index: u64, leaf: Leaf) -> SinkRecord {
+    SinkRecord::entry(AuditEntry::of(index, &leaf.clone().into_bytes(), leaf, false))
 }
 
-fn batch(leaves: Range<u64>) -> Batch {
-    Batch {
+fn batch(leaves: Range<u64>) -> SinkBatch {
+    SinkBatch {
         origin: "o".into(),
         node: "n1".into(),
         records: leaves.map(|index| record(index, Leaf::default())).collect(),
@@ -34,16 +34,23 @@ pub(crate) async fn serve(listener: &TcpListener, end: &str, response: &str) -> 
     String::from_utf8(request).unwrap()
 }
 
-async fn syslog_receiver() -> (TcpListener, Outlet) {
+async fn syslog_receiver() -> (TcpListener, SinkClient) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let remote = Remote::parse(&listener.local_addr().unwrap().to_string(), &Hosts(None)).unwrap();
-    (listener, Outlet::Syslog(remote, SyslogFraming::Newline))
+    let remote =
+        RemoteEndpoint::parse(&listener.local_addr().unwrap().to_string(), &AllowedHosts(None))
+            .unwrap();
+    (listener, SinkClient::Syslog(remote, SyslogFraming::Newline))
 }
 
 static NO_SECRETS: SinkSecrets = SinkSecrets { hmac_key: None, header: None };
 
-fn folder(dir: &Path) -> Folder {
-    Folder { home: dir.into(), bound: dir.into(), guarded: vec![dir.into()], free_min: 0 }
+fn folder(dir: &Path) -> SinkDirectory {
+    SinkDirectory {
+        base: dir.into(),
+        allowed_root: dir.into(),
+        data_directories: vec![dir.into()],
+        free_min: 0,
+    }
 }
 
 fn leaves_in(file: &Path) -> Vec<u64> {
@@ -52,25 +59,26 @@ fn leaves_in(file: &Path) -> Vec<u64> {
 }
 
 #[test]
-fn a_url_is_judged_before_anything_connects() {
-    let listed = ["localhost", "[::1]:8", "Siem.Example"].map(|it| Hosts::entry(it).unwrap());
-    let hosts = Hosts(Some(listed.into()));
+fn urls_are_validated_before_connecting() {
+    let listed =
+        ["localhost", "[::1]:8", "Siem.Example"].map(|it| AllowedHosts::parse_entry(it).unwrap());
+    let hosts = AllowedHosts(Some(listed.into()));
     for (url, unfit) in [
         ("http://LOCALHOST:9/x?y", None),
         ("http://[::1]:8", None),
-        ("http://[::1]:9", Some(Unfit::Unlisted)),
-        ("http://localhost.example", Some(Unfit::Unlisted)),
-        ("http://siem.example", Some(Unfit::Plain)),
-        ("https://siem.example", Some(Unfit::Authorities)),
-        ("http://[::ffff:169.254.0.1]", Some(Unfit::LinkLocal)),
-        ("http://localhost@siem.example", Some(Unfit::Url)),
-        ("http://localhost:99999", Some(Unfit::Url)),
-        ("http://localhost/\r\nx: y", Some(Unfit::Url)),
-        ("ftp://localhost", Some(Unfit::Url)),
-        ("localhost:9", Some(Unfit::Url)),
+        ("http://[::1]:9", Some(DestinationError::HostNotAllowed)),
+        ("http://localhost.example", Some(DestinationError::HostNotAllowed)),
+        ("http://siem.example", Some(DestinationError::InsecureHttp)),
+        ("https://siem.example", Some(DestinationError::NoTrustedCa)),
+        ("http://[::ffff:169.254.0.1]", Some(DestinationError::LinkLocal)),
+        ("http://localhost@siem.example", Some(DestinationError::Url)),
+        ("http://localhost:99999", Some(DestinationError::Url)),
+        ("http://localhost/\r\nx: y", Some(DestinationError::Url)),
+        ("ftp://localhost", Some(DestinationError::Url)),
+        ("localhost:9", Some(DestinationError::Url)),
     ] {
         assert_eq!(
-            Url::parse(url, Some("no PEM"), &hosts).and_then(Url::private).err(),
+            Url::parse(url, Some("no PEM"), &hosts).and_then(Url::require_confidential).err(),
             unfit,
             "{url}"
         );
@@ -83,7 +91,7 @@ fn no_path_and_no_link_leads_out_of_the_folder() {
     let file = |path: &str| LogFile::new(&folder(dir.path()), path, (1 << 20, 1), 0);
     let victim = outside.path().join("a");
     for path in ["", "../a", "a/../../b", "a/", "a\nb", victim.to_str().unwrap()] {
-        assert_eq!(file(path).err(), Some(Unfit::Outside), "{path:?}");
+        assert_eq!(file(path).err(), Some(DestinationError::OutsideDirectory), "{path:?}");
     }
     let paths = ["folder/a", "soft", "hard"];
     let checked = paths.map(|path| file(path).unwrap());
@@ -92,9 +100,12 @@ fn no_path_and_no_link_leads_out_of_the_folder() {
     symlink(outside.path().join("b"), dir.path().join("soft")).unwrap();
     fs::hard_link(&victim, dir.path().join("hard")).unwrap();
     for (path, checked) in paths.into_iter().zip(checked) {
-        assert_eq!(file(path).err(), Some(Unfit::NoFile), "{path}");
+        assert_eq!(file(path).err(), Some(DestinationError::NotRegularFile), "{path}");
         assert!(
-            matches!(checked.append(&batch(0..1)), Err(Undelivered::Unfit(Unfit::NoFile))),
+            matches!(
+                checked.append(&batch(0..1)),
+                Err(SendError::DestinationError(DestinationError::NotRegularFile))
+            ),
             "{path}"
         );
     }
@@ -105,7 +116,8 @@ fn no_path_and_no_link_leads_out_of_the_folder() {
 fn a_file_is_rotated_and_has_each_leaf_once() {
     let dir = tempfile::tempdir().unwrap();
     let (three, at) = (batch(0..3).lines().len() as u64, |name| dir.path().join("sub").join(name));
-    let file = |folder: &Folder, pass| LogFile::new(folder, "sub/log", (three, 2), pass).unwrap();
+    let file =
+        |folder: &SinkDirectory, pass| LogFile::new(folder, "sub/log", (three, 2), pass).unwrap();
     let folder = folder(dir.path());
     for leaves in [0..4, 2..3, 3..10] {
         file(&folder, 1).append(&batch(leaves)).unwrap();
@@ -123,8 +135,8 @@ fn a_file_is_rotated_and_has_each_leaf_once() {
         [0],
         "a rewound sink must write the record again, after the partial line"
     );
-    let full = file(&Folder { free_min: u64::MAX, ..folder }, 2).append(&batch(1..2));
-    assert!(matches!(full, Err(Undelivered::NoRoom)));
+    let full = file(&SinkDirectory { free_min: u64::MAX, ..folder }, 2).append(&batch(1..2));
+    assert!(matches!(full, Err(SendError::DiskFull)));
 }
 
 #[test]
@@ -154,7 +166,7 @@ fn a_syslog_message_is_one_short_line_of_ascii() {
 }
 
 #[tokio::test]
-async fn a_syslog_receiver_that_ends_early_or_answers_has_got_nothing() {
+async fn syslog_delivery_fails_if_the_receiver_closes_early_or_responds() {
     let (listener, outlet) = syslog_receiver().await;
     let dies = async { listener.accept().await.unwrap().0.read_u8().await.unwrap() };
     assert!(tokio::join!(outlet.send(batch(0..9), &NO_SECRETS), dies).0.is_err());
@@ -165,7 +177,7 @@ async fn a_syslog_receiver_that_ends_early_or_answers_has_got_nothing() {
     };
     assert!(matches!(
         tokio::join!(outlet.send(batch(0..9), &NO_SECRETS), is_another).0,
-        Err(Undelivered::NoSyslog)
+        Err(SendError::NotSyslog)
     ));
 }
 
@@ -173,21 +185,19 @@ async fn a_syslog_receiver_that_ends_early_or_answers_has_got_nothing() {
 fn a_file_with_other_content_is_left_alone() {
     let dir = tempfile::tempdir().unwrap();
     let folder = folder(dir.path());
-    fs::create_dir_all(&folder.home).unwrap();
-    fs::write(folder.home.join("notes"), "precious").unwrap();
+    fs::create_dir_all(&folder.base).unwrap();
+    fs::write(folder.base.join("notes"), "precious").unwrap();
     let file = LogFile::new(&folder, "notes", (1, 1), 1).unwrap();
-    assert!(matches!(file.append(&batch(0..9)), Err(Undelivered::ForeignFile)));
-    assert_eq!(fs::read(folder.home.join("notes")).unwrap(), b"precious");
+    assert!(matches!(file.append(&batch(0..9)), Err(SendError::ForeignFile)));
+    assert_eq!(fs::read(folder.base.join("notes")).unwrap(), b"precious");
 }
 
 #[tokio::test]
-async fn the_answers_of_a_witness_are_told_apart_through_a_proxy() {
+async fn witness_responses_are_classified_through_a_proxy() {
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url =
-        Url::parse("http://w.invalid/a/", None, &Hosts(None)).unwrap().through(Some(&Proxy {
-            address: proxy.local_addr().unwrap().to_string(),
-            ..Proxy::default()
-        }));
+    let url = Url::parse("http://w.invalid/a/", None, &AllowedHosts(None)).unwrap().with_proxy(
+        Some(&Proxy { address: proxy.local_addr().unwrap().to_string(), ..Proxy::default() }),
+    );
     for (status, body, expected) in [
         (200, "line", "Ok(Cosigned(\"line\"))"),
         (200, &"x".repeat(70_000), "Ok(Cosigned(\"\"))"),
@@ -197,23 +207,24 @@ async fn the_answers_of_a_witness_are_told_apart_through_a_proxy() {
         (307, "", "Err(Refused { status: 307, retry_after: Some(3s) })"),
     ] {
         let serves = async {
-            let (mut stream, mut heard) = (proxy.accept().await.unwrap().0, Vec::new());
-            let answer = format!("HTTP/1.0 {status} X\r\nRetry-After: 3\r\n\r\n{body}");
-            for (end, answer) in
-                [("\r\n\r\n", "HTTP/1.1 200 OK\r\n\r\n"), ("old 5\n\nnote", &answer)]
+            let (mut stream, mut request) = (proxy.accept().await.unwrap().0, Vec::new());
+            let response = format!("HTTP/1.0 {status} X\r\nRetry-After: 3\r\n\r\n{body}");
+            for (end, response) in
+                [("\r\n\r\n", "HTTP/1.1 200 OK\r\n\r\n"), ("old 5\n\nnote", &response)]
             {
-                while !heard.ends_with(end.as_bytes()) {
-                    heard.push(stream.read_u8().await.unwrap());
+                while !request.ends_with(end.as_bytes()) {
+                    request.push(stream.read_u8().await.unwrap());
                 }
-                drop(stream.write_all(answer.as_bytes()).await);
+                drop(stream.write_all(response.as_bytes()).await);
             }
-            String::from_utf8(heard).unwrap()
+            String::from_utf8(request).unwrap()
         };
-        let (added, heard) = tokio::join!(add_checkpoint(&url, 5, &[], "note"), serves);
+        let (added, request) = tokio::join!(add_checkpoint(&url, 5, &[], "note"), serves);
         assert_eq!(format!("{added:?}"), expected);
         assert!(
-            heard.starts_with("CONNECT w.invalid:80 ") && heard.contains("POST /a/add-checkpoint "),
-            "{heard}"
+            request.starts_with("CONNECT w.invalid:80 ")
+                && request.contains("POST /a/add-checkpoint "),
+            "{request}"
         );
     }
 }
@@ -222,7 +233,8 @@ async fn the_answers_of_a_witness_are_told_apart_through_a_proxy() {
 fn records_that_a_collector_drops_are_counted() {
     let partly = |count| format!("{{\"partialSuccess\":{{\"rejectedLogRecords\":{count}}}}}");
     assert_eq!(
-        [&partly("\"2\""), &partly("3"), "{}", ""].map(|answer| otlp::rejected(answer.as_bytes())),
+        [&partly("\"2\""), &partly("3"), "{}", ""]
+            .map(|response| otlp::rejected_count(response.as_bytes())),
         [2, 3, 0, 0]
     );
 }
@@ -240,7 +252,7 @@ async fn a_balancer_that_discards_records_and_closes_by_its_own_timer_is_a_failu
             }
         };
         let result = tokio::select! { it = outlet.send(batch(0..9), &NO_SECRETS) => it, it = balancer => it };
-        assert!(matches!(result, Err(Undelivered::ClosedEarly)), "{delay:?}: {result:?}");
+        assert!(matches!(result, Err(SendError::ClosedEarly)), "{delay:?}: {result:?}");
     }
 }
 
@@ -265,13 +277,13 @@ async fn a_slow_syslog_receiver_gets_one_line_for_each_record() {
 async fn a_rejected_batch_shows_the_reason_and_how_to_continue_but_no_credential() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let url = Url::parse(&url, None, &Hosts(None)).unwrap();
+    let url = Url::parse(&url, None, &AllowedHosts(None)).unwrap();
     let value = crypto::SecretBytes::from_zeroizing(b"Key hunter2".to_vec().into());
     let secrets = SinkSecrets { hmac_key: None, header: Some(("api-key".into(), value)) };
     let long = format!("422 X\r\n\r\n{}", "x".repeat(9_000));
     for (outlet, body) in [
-        (Outlet::Webhook(url.clone()), batch(3..9).lines()),
-        (Outlet::Otlp(url), otlp::request(&batch(3..9))),
+        (SinkClient::Webhook(url.clone()), batch(3..9).lines()),
+        (SinkClient::Otlp(url), otlp::request(&batch(3..9))),
     ] {
         for (response, ending) in [
             (
@@ -298,6 +310,6 @@ fn retry_after_may_be_a_date() {
         .status(503)
         .header("date", "Sun, 06 Nov 1994 08:49:37 GMT")
         .header("retry-after", "Sun, 06 Nov 1994 08:50:07 GMT");
-    let error = http_client::accepted(response.body(()).unwrap()).unwrap_err();
+    let error = http_client::success_body(response.body(()).unwrap()).unwrap_err();
     assert_eq!(format!("{error:?}"), "Refused { status: 503, retry_after: Some(30s) }");
 }

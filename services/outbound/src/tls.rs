@@ -18,7 +18,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::error::{Undelivered, Unfit};
+use crate::error::{DestinationError, SendError};
 
 /// The files of a client certificate. They are read for each connection, so a renewal needs no restart.
 #[derive(Clone, Debug, PartialEq)]
@@ -59,16 +59,16 @@ pub(crate) struct Tls {
 
 impl Tls {
     /// Trusts the certificates in `ca`, or else the system's authorities.
-    pub(crate) fn trusting(ca: Option<&str>) -> Result<Self, Unfit> {
+    pub(crate) fn trusting(ca: Option<&str>) -> Result<Self, DestinationError> {
         let pem = ca.map_or_else(system_roots, |ca| pem::certificates(ca.as_bytes()).ok());
-        let certificates = decode(&pem.ok_or(Unfit::Authorities)?);
+        let certificates = decode(&pem.ok_or(DestinationError::NoTrustedCa)?);
         let pinned = if ca.is_some() { certificates.clone() } else { Vec::new() };
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates);
         let webpki =
             WebPkiServerVerifier::builder_with_provider(roots.into(), default_provider().into())
                 .build()
-                .map_err(|_| Unfit::Authorities)?;
+                .map_err(|_| DestinationError::NoTrustedCa)?;
         Ok(Self { verifier: PinningVerifier { webpki, pinned }.into(), client_certificate: None })
     }
 
@@ -76,7 +76,7 @@ impl Tls {
         &self,
         host: &str,
         stream: TcpStream,
-    ) -> Result<TlsStream<TcpStream>, Undelivered> {
+    ) -> Result<TlsStream<TcpStream>, SendError> {
         let builder = ClientConfig::builder_with_provider(default_provider().into())
             .with_safe_default_protocol_versions()
             .expect("the provider supports them")
@@ -86,7 +86,7 @@ impl Tls {
             Some(files) => {
                 let loaded = files
                     .load()
-                    .map_err(|error| Undelivered::ClientCertificate(error.to_string()))?;
+                    .map_err(|error| SendError::ClientCertificate(error.to_string()))?;
                 builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(loaded)))
             }
             None => builder.with_no_client_auth(),

@@ -2,12 +2,12 @@
 
 use merkle_log::{Hash, proof};
 
-use crate::error::Undelivered;
-use crate::http_client::{Url, accepted};
+use crate::error::SendError;
+use crate::http_client::{Url, success_body};
 
 /// A witness's response to a submitted checkpoint.
 #[derive(Debug, Eq, PartialEq)]
-pub enum Added {
+pub enum WitnessResponse {
     /// The witness's cosignature lines, not yet verified.
     Cosigned(String),
     /// The witness last saw the log at this size, so the consistency proof must start there.
@@ -21,17 +21,17 @@ pub async fn add_checkpoint(
     old: u64,
     proof: &[Hash],
     note: &str,
-) -> Result<Added, Undelivered> {
+) -> Result<WitnessResponse, SendError> {
     let prefix = url.path.trim_end_matches('/').trim_end_matches("/add-checkpoint");
-    let head = url.request(&format!("{prefix}/add-checkpoint"), "text/plain; charset=utf-8");
-    let answer = url.post(head, format!("old {old}\n{}\n{note}", proof::lines(proof))).await?;
-    let text = String::from_utf8_lossy(answer.body()).into_owned();
-    match (answer.status().as_u16(), text.trim_end().parse()) {
-        (409, Ok(size)) if size != old => Ok(Added::Knows(size)),
+    let head = url.post_builder(&format!("{prefix}/add-checkpoint"), "text/plain; charset=utf-8");
+    let response = url.post(head, format!("old {old}\n{}\n{note}", proof::lines(proof))).await?;
+    let text = String::from_utf8_lossy(response.body()).into_owned();
+    match (response.status().as_u16(), text.trim_end().parse()) {
+        (409, Ok(size)) if size != old => Ok(WitnessResponse::Knows(size)),
         // Version 1.0.0 of the witness protocol returns 409 for a different root hash at the same
         // tree size.
-        (409 | 422, _) => Err(Undelivered::Forked),
-        (403 | 404, _) => Err(Undelivered::UnknownLog),
-        _ => accepted(answer).map(|_| Added::Cosigned(text)),
+        (409 | 422, _) => Err(SendError::Forked),
+        (403 | 404, _) => Err(SendError::UnknownLog),
+        _ => success_body(response).map(|_| WitnessResponse::Cosigned(text)),
     }
 }

@@ -14,20 +14,20 @@ use tokio::time::timeout;
 use crate::internal;
 
 /// How long RSA generation waits for a free CPU: half of the request timeout.
-const TURN_WAIT: Duration = Duration::from_secs(5);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
-pub(crate) struct Generator {
-    turns: Arc<Semaphore>,
+pub(crate) struct KeyGenerator {
+    permits: Arc<Semaphore>,
     /// RSA keys that were finished after their request timed out, kept for the next request.
     /// Otherwise a key that takes longer than the timeout could never be created.
     spares: Mutex<BTreeMap<Algorithm, Key>>,
 }
 
-impl Generator {
+impl KeyGenerator {
     pub(crate) fn new(processors: usize) -> Arc<Self> {
-        let turns = Arc::new(Semaphore::new(processors.div_ceil(2)));
-        Arc::new(Self { turns, spares: Mutex::default() })
+        let permits = Arc::new(Semaphore::new(processors.div_ceil(2)));
+        Arc::new(Self { permits, spares: Mutex::default() })
     }
 
     pub(crate) async fn generate(self: &Arc<Self>, algorithm: Algorithm) -> Result<Key, Error> {
@@ -35,19 +35,19 @@ impl Generator {
             return Key::generate(algorithm).map_err(internal);
         }
         let busy = || Error::RateLimited("too many RSA keys are being generated: try again".into());
-        let turn = timeout(TURN_WAIT, Arc::clone(&self.turns).acquire_owned()).await;
-        let turn = turn.map_err(|_| busy())?;
+        let permit = timeout(QUEUE_TIMEOUT, Arc::clone(&self.permits).acquire_owned()).await;
+        let permit = permit.map_err(|_| busy())?;
         if let Some(spare) = self.spares().remove(&algorithm) {
             return Ok(spare);
         }
-        let (generator, (give, made)) = (Arc::clone(self), oneshot::channel());
+        let (generator, (sender, receiver)) = (Arc::clone(self), oneshot::channel());
         tokio::task::spawn_blocking(move || {
-            if let Err(Ok(spare)) = give.send(Key::generate(algorithm)) {
+            if let Err(Ok(spare)) = sender.send(Key::generate(algorithm)) {
                 generator.spares().insert(algorithm, spare);
             }
-            drop(turn);
+            drop(permit);
         });
-        made.await.map_err(|error| Error::Internal(error.to_string()))?.map_err(internal)
+        receiver.await.map_err(|error| Error::Internal(error.to_string()))?.map_err(internal)
     }
 
     fn spares(&self) -> MutexGuard<'_, BTreeMap<Algorithm, Key>> {
@@ -62,13 +62,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_key_of_a_caller_who_gave_up_goes_to_the_next_one_alone() {
-        let (generator, rsa) = (Generator::new(1), Algorithm::Rsa2048);
+    async fn the_key_of_a_cancelled_request_is_handed_out_once() {
+        let (generator, rsa) = (KeyGenerator::new(1), Algorithm::Rsa2048);
         let public = |key: &Key| key.public().unwrap().raw().to_vec();
         let mut first = Box::pin(generator.generate(rsa));
         assert!(first.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
         drop(first);
-        drop(generator.turns.acquire().await);
+        drop(generator.permits.acquire().await);
         let spare = public(&generator.spares()[&rsa]);
         assert_eq!(public(&generator.generate(rsa).await.unwrap()), spare);
         assert_ne!(public(&generator.generate(rsa).await.unwrap()), spare);

@@ -11,7 +11,7 @@ mod unwrapper;
 use hsm::HsmError;
 use pipeline::Error;
 
-pub use blob::{Bound, kek, public_key, rewrap, unwrap, wrap};
+pub use blob::{KeyBinding, kek, public_key, rewrap, unwrap, wrap};
 pub use unwrapper::Unwrapper;
 
 /// Converts a cryptographic failure that is not the caller's fault into an internal error.
@@ -22,7 +22,7 @@ pub fn internal(error: crypto::CryptoError) -> Error {
 
 /// Logs the cause of an HSM failure, and returns a generic error for the caller.
 #[expect(clippy::needless_pass_by_value, reason = "it is what `map_err` gives")]
-pub fn unserved(error: HsmError) -> Error {
+pub fn hsm_error(error: HsmError) -> Error {
     match error {
         HsmError::Integrity => {
             tracing::error!(

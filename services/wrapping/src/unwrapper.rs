@@ -9,12 +9,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crypto::SecretBytes;
 use crypto::key::{Key, PublicKey};
 use hsm::Slot;
-use model::{KekEpoch, Wrapped};
+use model::{KekEpoch, WrappedMaterial};
 use model_types::Algorithm;
 use pipeline::Error;
 
-use crate::generator::Generator;
-use crate::{Bound, blob, internal};
+use crate::generator::KeyGenerator;
+use crate::{KeyBinding, blob, internal};
 
 /// Wraps and unwraps keys in this node's HSM. Clones share the same state.
 #[derive(Clone, Debug)]
@@ -25,14 +25,14 @@ struct Inner {
     slot: Slot,
     holds_active: AtomicBool,
     holds_all: AtomicBool,
-    generator: Arc<Generator>,
+    generator: Arc<KeyGenerator>,
 }
 
 impl Unwrapper {
     pub fn new(slot: Slot) -> Self {
         let (holds_active, holds_all) = (AtomicBool::new(false), AtomicBool::new(false));
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let generator = Generator::new(processors);
+        let generator = KeyGenerator::new(processors);
         Self(Arc::new(Inner { slot, holds_active, holds_all, generator }))
     }
 
@@ -46,7 +46,7 @@ impl Unwrapper {
 
     /// Records whether the HSM holds the active KEK, and whether it holds every KEK that is still
     /// in use.
-    pub fn tell(&self, holds_active: bool, holds_all: bool) {
+    pub fn report_keks(&self, holds_active: bool, holds_all: bool) {
         self.0.holds_active.store(holds_active, Ordering::Relaxed);
         self.0.holds_all.store(holds_all, Ordering::Relaxed);
     }
@@ -68,12 +68,16 @@ impl Unwrapper {
 
     /// Generates a key and wraps it under the KEK of `epoch`. Symmetric keys come from the HSM; key
     /// pairs are generated in memory.
-    pub async fn make(&self, epoch: &KekEpoch, bound: &Bound) -> Result<Wrapped, Error> {
+    pub async fn generate_wrapped(
+        &self,
+        epoch: &KekEpoch,
+        binding: &KeyBinding,
+    ) -> Result<WrappedMaterial, Error> {
         self.check()?;
-        if bound.algorithm.has_public_key() {
-            return self.wrap(epoch, bound, self.generate(bound.algorithm).await?).await;
+        if binding.algorithm.has_public_key() {
+            return self.wrap(epoch, binding, self.generate(binding.algorithm).await?).await;
         }
-        blob::make(&self.0.slot, epoch, bound).await
+        blob::generate_wrapped(&self.0.slot, epoch, binding).await
     }
 
     /// Generates an unwrapped key in memory, without blocking the async runtime for long.
@@ -82,17 +86,26 @@ impl Unwrapper {
     }
 
     /// Wraps a key under the KEK of `epoch`, and appends its public key if it has one.
-    pub async fn wrap(&self, epoch: &KekEpoch, bound: &Bound, key: Key) -> Result<Wrapped, Error> {
+    pub async fn wrap(
+        &self,
+        epoch: &KekEpoch,
+        binding: &KeyBinding,
+        key: Key,
+    ) -> Result<WrappedMaterial, Error> {
         self.check()?;
-        let public = bound.algorithm.has_public_key().then(|| key.public()).transpose();
+        let public = binding.algorithm.has_public_key().then(|| key.public()).transpose();
         let public = public.map_err(internal)?;
         let public = public.as_ref().map_or(&[][..], PublicKey::raw);
-        blob::wrap_with(&self.0.slot, epoch, bound, key.into_stored(), public).await
+        blob::wrap_with(&self.0.slot, epoch, binding, key.into_stored(), public).await
     }
 
     /// Unwraps a key in the HSM. Fails if it was wrapped for a different key, version or
     /// attributes.
-    pub async fn unwrap(&self, bound: &Bound, wrapped: &Wrapped) -> Result<SecretBytes, Error> {
-        blob::unwrap(&self.0.slot, bound, wrapped).await
+    pub async fn unwrap(
+        &self,
+        binding: &KeyBinding,
+        wrapped: &WrappedMaterial,
+    ) -> Result<SecretBytes, Error> {
+        blob::unwrap(&self.0.slot, binding, wrapped).await
     }
 }

@@ -20,7 +20,7 @@ fn from(source: IpAddr, token: Option<&str>, call: &str) -> Request {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_address_that_guesses_is_slowed_down_and_locks_nobody_out() {
+async fn guessing_is_throttled_without_locking_out_valid_callers() {
     // A malformed request also reveals whether a token is valid, so it must be throttled too.
     for call in [CHANGE, "POST /v1/use?dryrun=true", LOGIN] {
         let nodes = nodes(2);
@@ -56,7 +56,7 @@ async fn only_a_credential_that_was_refused_counts_against_its_address() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_guesses_of_a_spent_address_do_not_reach_the_leader() {
+async fn throttled_guesses_do_not_reach_the_leader() {
     let nodes = nodes(2);
     nodes.cluster.throttle(1, SOURCE);
     // With the leader down, a request that was forwarded would fail with `no_leader`.
@@ -66,7 +66,7 @@ async fn the_guesses_of_a_spent_address_do_not_reach_the_leader() {
 }
 
 #[tokio::test]
-async fn the_leader_learns_the_source_and_that_a_proxy_told_it() {
+async fn the_leader_gets_the_source_address_and_proxy_flag() {
     let nodes = nodes(2);
     assert_eq!(nodes.send(1, from(SOURCE, Some(TOKEN), CHANGE)).await.status, 200);
     let origin = nodes.cluster.last().unwrap().origin;
@@ -74,7 +74,7 @@ async fn the_leader_learns_the_source_and_that_a_proxy_told_it() {
 }
 
 #[tokio::test]
-async fn what_is_left_of_a_session_hides_no_certificate_from_a_login() {
+async fn login_ignores_a_leftover_session_token() {
     let nodes = nodes(2);
     for left in ["Bearer ended", "Bearer "] {
         let mut request = request(LOGIN);

@@ -4,7 +4,7 @@ use super::*;
 
 async fn place(_: Dispatcher<MockNode>, call: RestRequest) -> HandlerResult {
     let (namespace, place, policy) =
-        (&call.request.namespace, call.place()?, call.segment("policy"));
+        (&call.request.namespace, call.scope()?, call.segment("policy"));
     Reply::json(&format!("{} {namespace} {place:?} {policy}", call.names_namespace()))
 }
 
@@ -22,7 +22,7 @@ async fn the_namespace_of_the_path_reaches_the_leader() {
 }
 
 #[tokio::test]
-async fn a_path_says_whose_policy_is_meant() {
+async fn the_path_determines_the_policy_scope() {
     let cluster = MockCluster::new(Some(1));
     let router = RouteTable::default()
         .on(get("/v1/policies/{policy}", Action::ShowPolicy, "X"), place)

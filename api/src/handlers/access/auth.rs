@@ -1,7 +1,7 @@
 //! `/v1/auth`: login, logout, and revocation of externally issued credentials.
 
 use gateway::requests::{Login, Logout, RefuseCredential, RevokePrincipal, ShowSelf};
-use gateway::{Credential, Dispatcher, Recipient, Services, Shown};
+use gateway::{Credential, Dispatcher, LoginRequest, Recipient, Services};
 use wire::{Code, LoginMethod};
 
 use crate::convert::Convert;
@@ -24,27 +24,30 @@ pub(crate) async fn log_in(dispatcher: Dispatcher<Services>, call: RestRequest) 
             ));
         }
     };
-    let (shown, request) = (Shown { method, text, of, ttl: ttl.map(render::span) }, &call.request);
+    let (login, request) =
+        (LoginRequest { method, text, of, ttl: ttl.map(render::span) }, &call.request);
     if method == LoginMethod::Certificate && request.credential == Credential::None {
         // No credential was presented, so this does not count as a failed login for throttling.
         let detail = "the connection has no client certificate";
-        return Err(Problem::because(Code::Unauthenticated, detail).into());
+        return Err(Problem::with_detail(Code::Unauthenticated, detail).into());
     }
     let recipient = recipient.map(|public| Recipient::new(public.0, &[]));
-    Reply::changed(
-        dispatcher.dispatch(request, &Login { shown, recipient }).await?,
+    Reply::from_change(
+        dispatcher.dispatch(request, &Login { shown: login, recipient }).await?,
         |(session, token)| Reply::with_text(&session.convert(), "token", token),
     )
 }
 
 pub(crate) async fn log_out(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     call.no_body()?;
-    Reply::changed(dispatcher.dispatch(&call.request, &Logout {}).await?, |()| Ok(Reply::done()))
+    Reply::from_change(dispatcher.dispatch(&call.request, &Logout {}).await?, |()| {
+        Ok(Reply::no_content())
+    })
 }
 
 pub(crate) async fn caller(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::seen(dispatcher.dispatch(&call.request, &ShowSelf {}).await?, |found| {
-        Reply::json(&found.convert())
+    Reply::from_read(dispatcher.dispatch(&call.request, &ShowSelf {}).await?, |result| {
+        Reply::json(&result.convert())
     })
 }
 
@@ -57,7 +60,9 @@ pub(crate) async fn revoke_principal(
     call: RestRequest,
 ) -> HandlerResult {
     let change = RevokePrincipal { asked: call.json::<wire::RevokePrincipal>()?.convert() };
-    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, |()| Ok(Reply::done()))
+    Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |()| {
+        Ok(Reply::no_content())
+    })
 }
 
 pub(crate) async fn refuse_credential(
@@ -65,5 +70,7 @@ pub(crate) async fn refuse_credential(
     call: RestRequest,
 ) -> HandlerResult {
     let change = RefuseCredential { asked: call.json::<wire::RefuseCredential>()?.convert() };
-    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, |()| Ok(Reply::done()))
+    Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |()| {
+        Ok(Reply::no_content())
+    })
 }

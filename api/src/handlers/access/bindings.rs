@@ -16,15 +16,23 @@ use crate::routes::route::Parameter;
 pub(crate) const LIST: &[Parameter] = &[
     pagination::SIZE,
     pagination::TOKEN,
-    Parameter { name: "subject", words: &[], describe: "Only bindings of this principal or group" },
-    Parameter { name: "role", words: &merkle_log::ROLES, describe: "Only bindings of this role" },
+    Parameter {
+        name: "subject",
+        values: &[],
+        description: "Only bindings of this principal or group",
+    },
+    Parameter {
+        name: "role",
+        values: &merkle_log::ROLES,
+        description: "Only bindings of this role",
+    },
 ];
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let change =
-        CreateBinding { place: call.place()?, new: call.json::<wire::CreateBinding>()?.convert() };
-    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, |made| {
-        Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED))
+        CreateBinding { place: call.scope()?, new: call.json::<wire::CreateBinding>()?.convert() };
+    Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |created| {
+        Ok(Reply::json(&created.convert())?.status(StatusCode::CREATED))
     })
 }
 
@@ -34,9 +42,9 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
         call.parameter("role").and_then(|it| it.parse().ok()),
     );
     let request =
-        ListBindings { place: call.place()?, subject, role, page: pagination::page(&call)? };
+        ListBindings { place: call.scope()?, subject, role, page: pagination::page(&call)? };
     let seen = dispatcher.dispatch(&call.request, &request).await?;
-    Reply::seen(seen, |(bindings, last)| {
+    Reply::from_read(seen, |(bindings, last)| {
         Reply::json(&wire::Bindings {
             bindings: bindings.convert(),
             next_page_token: pagination::token(last),
@@ -47,8 +55,8 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let id = BindingId::parse(call.segment("id"))
         .ok_or_else(|| ApiError::not_found("no such binding"))?;
-    Reply::changed(
-        dispatcher.dispatch(&call.request, &DeleteBinding { place: call.place()?, id }).await?,
-        |()| Ok(Reply::done()),
+    Reply::from_change(
+        dispatcher.dispatch(&call.request, &DeleteBinding { place: call.scope()?, id }).await?,
+        |()| Ok(Reply::no_content()),
     )
 }

@@ -12,11 +12,11 @@ use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let name = call.name_of("issuer")?;
+    let name = call.path_name("issuer")?;
     let body: wire::Extended<wire::PutIssuer, wire::IssuerOptions> = call.json()?;
     let request =
         PutIssuer { name, asked: Box::new(body.base.convert()), options: body.extension.convert() };
-    Reply::changed(dispatcher.dispatch(&call.request, &request).await?, |(put, is_new)| {
+    Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |(put, is_new)| {
         Reply::put(&put.convert(), is_new)
     })
 }
@@ -24,7 +24,7 @@ pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let seen =
         dispatcher.dispatch(&call.request, &ListIssuers { page: pagination::page(&call)? }).await?;
-    Reply::seen(seen, |(issuers, last)| {
+    Reply::from_read(seen, |(issuers, last)| {
         Reply::json(&wire::Issuers {
             issuers: issuers.convert(),
             next_page_token: pagination::token(last),
@@ -33,40 +33,42 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::seen(
-        dispatcher.dispatch(&call.request, &ShowIssuer { name: call.name_of("issuer")? }).await?,
+    Reply::from_read(
+        dispatcher.dispatch(&call.request, &ShowIssuer { name: call.path_name("issuer")? }).await?,
         reply_with_revision,
     )
 }
 
 pub(crate) async fn check(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let request = CheckIssuer {
-        name: call.name_of("issuer")?,
+        name: call.path_name("issuer")?,
         credential: call.json::<wire::CheckCredential>()?.convert(),
     };
-    Reply::seen(dispatcher.dispatch(&call.request, &request).await?, |result| {
+    Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |result| {
         Reply::json(&result.convert())
     })
 }
 
 pub(crate) async fn refresh(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     call.no_body()?;
-    Reply::changed(
+    Reply::from_change(
         dispatcher
-            .dispatch(&call.request, &RefreshIssuer { name: call.name_of("issuer")? })
+            .dispatch(&call.request, &RefreshIssuer { name: call.path_name("issuer")? })
             .await?,
         reply_with_revision,
     )
 }
 
 pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::changed(
-        dispatcher.dispatch(&call.request, &DeleteIssuer { name: call.name_of("issuer")? }).await?,
-        |()| Ok(Reply::done()),
+    Reply::from_change(
+        dispatcher
+            .dispatch(&call.request, &DeleteIssuer { name: call.path_name("issuer")? })
+            .await?,
+        |()| Ok(Reply::no_content()),
     )
 }
 
 fn reply_with_revision(issuer: gateway::access::Issuer) -> HandlerResult {
     let issuer = issuer.convert();
-    Ok(Reply::json(&issuer)?.at(issuer.revision))
+    Ok(Reply::json(&issuer)?.with_revision(issuer.revision))
 }

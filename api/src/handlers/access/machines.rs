@@ -17,8 +17,8 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let change = CreateMachine { new: call.json::<wire::CreateMachine>()?.convert() };
-    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, |made| {
-        Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED))
+    Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |created| {
+        Ok(Reply::json(&created.convert())?.status(StatusCode::CREATED))
     })
 }
 
@@ -26,7 +26,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     let seen = dispatcher
         .dispatch(&call.request, &ListMachines { page: pagination::page(&call)? })
         .await?;
-    Reply::seen(seen, |(machines, last)| {
+    Reply::from_read(seen, |(machines, last)| {
         Reply::json(&wire::Machines {
             machines: machines.convert(),
             next_page_token: pagination::token(last),
@@ -35,18 +35,20 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::seen(
-        dispatcher.dispatch(&call.request, &ShowMachine { name: call.name_of("machine")? }).await?,
+    Reply::from_read(
+        dispatcher
+            .dispatch(&call.request, &ShowMachine { name: call.path_name("machine")? })
+            .await?,
         reply_with_revision,
     )
 }
 
 pub(crate) async fn revoke(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::changed(
+    Reply::from_change(
         dispatcher
-            .dispatch(&call.request, &RevokeMachine { name: call.name_of("machine")? })
+            .dispatch(&call.request, &RevokeMachine { name: call.path_name("machine")? })
             .await?,
-        |()| Ok(Reply::done()),
+        |()| Ok(Reply::no_content()),
     )
 }
 
@@ -57,10 +59,10 @@ pub(crate) async fn create_secret(
     let mut new: wire::CreateMachineSecret = call.json_or_default()?;
     let recipient = new.recipient.take().map(|public| Recipient::new(public.0, &[]));
     let request =
-        CreateMachineSecret { name: call.name_of("machine")?, new: new.convert(), recipient };
-    Reply::changed(dispatcher.dispatch(&call.request, &request).await?, |(id, secret)| {
-        let made = wire::CreatedMachineSecret { id: id.to_string(), secret: None, sealed: None };
-        Ok(Reply::with_text(&made, "secret", secret)?.status(StatusCode::CREATED))
+        CreateMachineSecret { name: call.path_name("machine")?, new: new.convert(), recipient };
+    Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |(id, secret)| {
+        let created = wire::CreatedMachineSecret { id: id.to_string(), secret: None, sealed: None };
+        Ok(Reply::with_text(&created, "secret", secret)?.status(StatusCode::CREATED))
     })
 }
 
@@ -70,11 +72,13 @@ pub(crate) async fn revoke_secret(
 ) -> HandlerResult {
     let id =
         TokenId::parse(call.segment("id")).ok_or_else(|| ApiError::not_found("no such secret"))?;
-    let request = RevokeMachineSecret { name: call.name_of("machine")?, id };
-    Reply::changed(dispatcher.dispatch(&call.request, &request).await?, |()| Ok(Reply::done()))
+    let request = RevokeMachineSecret { name: call.path_name("machine")?, id };
+    Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |()| {
+        Ok(Reply::no_content())
+    })
 }
 
 fn reply_with_revision(machine: gateway::access::Machine) -> HandlerResult {
     let machine = machine.convert();
-    Ok(Reply::json(&machine)?.at(machine.revision))
+    Ok(Reply::json(&machine)?.with_revision(machine.revision))
 }

@@ -15,8 +15,8 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let change = CreateNamespace { new: call.json::<wire::CreateNamespace>()?.convert() };
-    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, |made| {
-        Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED))
+    Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, |created| {
+        Ok(Reply::json(&created.convert())?.status(StatusCode::CREATED))
     })
 }
 
@@ -24,7 +24,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     let seen = dispatcher
         .dispatch(&call.request, &ListNamespaces { page: pagination::page(&call)? })
         .await?;
-    Reply::seen(seen, |(namespaces, last)| {
+    Reply::from_read(seen, |(namespaces, last)| {
         Reply::json(&wire::Namespaces {
             namespaces: namespaces.convert(),
             next_page_token: pagination::token(last),
@@ -33,17 +33,20 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::seen(dispatcher.dispatch(&call.request, &ShowNamespace {}).await?, reply_with_revision)
+    Reply::from_read(
+        dispatcher.dispatch(&call.request, &ShowNamespace {}).await?,
+        reply_with_revision,
+    )
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let change = UpdateNamespace { patch: call.json::<wire::UpdateNamespace>()?.convert() };
-    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, reply_with_revision)
+    Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, reply_with_revision)
 }
 
 pub(crate) async fn freeze(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     call.no_body()?;
-    Reply::changed(
+    Reply::from_change(
         dispatcher.dispatch(&call.request, &FreezeNamespace {}).await?,
         reply_with_revision,
     )
@@ -51,19 +54,19 @@ pub(crate) async fn freeze(dispatcher: Dispatcher<Services>, call: RestRequest) 
 
 pub(crate) async fn thaw(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     call.no_body()?;
-    Reply::changed(
+    Reply::from_change(
         dispatcher.dispatch(&call.request, &ThawNamespace {}).await?,
         reply_with_revision,
     )
 }
 
 pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::changed(dispatcher.dispatch(&call.request, &DeleteNamespace {}).await?, |()| {
-        Ok(Reply::done())
+    Reply::from_change(dispatcher.dispatch(&call.request, &DeleteNamespace {}).await?, |()| {
+        Ok(Reply::no_content())
     })
 }
 
 fn reply_with_revision(namespace: gateway::access::Namespace) -> HandlerResult {
     let namespace = namespace.convert();
-    Ok(Reply::json(&namespace)?.at(namespace.revision))
+    Ok(Reply::json(&namespace)?.with_revision(namespace.revision))
 }

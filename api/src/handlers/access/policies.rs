@@ -6,7 +6,7 @@ use gateway::requests::{
 };
 use gateway::{Dispatcher, Services};
 use model_types::KeyName;
-use pipeline::Place;
+use pipeline::RequestTarget;
 
 use crate::convert::Convert;
 use crate::parse::pagination;
@@ -17,11 +17,11 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn put(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let request = PutPolicy {
-        place: call.place()?,
-        id: call.name_of("policy")?,
+        place: call.scope()?,
+        id: call.path_name("policy")?,
         new: call.json::<wire::PutPolicy>()?.convert(),
     };
-    Reply::changed(dispatcher.dispatch(&call.request, &request).await?, |(put, is_new)| {
+    Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |(put, is_new)| {
         Reply::put(&put.convert(), is_new)
     })
 }
@@ -30,10 +30,10 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     let seen = dispatcher
         .dispatch(
             &call.request,
-            &ListPolicies { place: call.place()?, page: pagination::page(&call)? },
+            &ListPolicies { place: call.scope()?, page: pagination::page(&call)? },
         )
         .await?;
-    Reply::seen(seen, |(policies, last)| {
+    Reply::from_read(seen, |(policies, last)| {
         Reply::json(&wire::Policies {
             policies: policies.convert(),
             next_page_token: pagination::token(last),
@@ -42,13 +42,15 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let request = ShowPolicy { place: call.place()?, id: call.name_of("policy")? };
-    Reply::seen(dispatcher.dispatch(&call.request, &request).await?, reply_with_revision)
+    let request = ShowPolicy { place: call.scope()?, id: call.path_name("policy")? };
+    Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, reply_with_revision)
 }
 
 pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let request = DeletePolicy { place: call.place()?, id: call.name_of("policy")? };
-    Reply::changed(dispatcher.dispatch(&call.request, &request).await?, |()| Ok(Reply::done()))
+    let request = DeletePolicy { place: call.scope()?, id: call.path_name("policy")? };
+    Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |()| {
+        Ok(Reply::no_content())
+    })
 }
 
 pub(crate) async fn schema(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -57,37 +59,37 @@ pub(crate) async fn schema(dispatcher: Dispatcher<Services>, call: RestRequest) 
 
 pub(crate) async fn test(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let request =
-        TestPolicy { place: call.place()?, asked: call.json::<wire::TestPolicy>()?.convert() };
-    Reply::seen(dispatcher.dispatch(&call.request, &request).await?, |found| {
-        Reply::json(&found.convert())
+        TestPolicy { place: call.scope()?, asked: call.json::<wire::TestPolicy>()?.convert() };
+    Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |result| {
+        Reply::json(&result.convert())
     })
 }
 
 pub(crate) async fn explain(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let asked = Box::new(call.json::<wire::Explain>()?.convert());
-    let request = Explain { place: place(asked.key.as_deref())?, asked };
-    Reply::seen(dispatcher.dispatch(&call.request, &request).await?, |found| {
-        Reply::json(&found.convert())
+    let request = Explain { place: target_scope(asked.key.as_deref())?, asked };
+    Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |result| {
+        Reply::json(&result.convert())
     })
 }
 
 pub(crate) async fn who_can(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let asked = Box::new(call.json::<wire::WhoCan>()?.convert());
-    let request = WhoCan { place: place(asked.key.as_deref())?, asked };
-    Reply::seen(dispatcher.dispatch(&call.request, &request).await?, |found| {
-        Reply::json(&found.convert())
+    let request = WhoCan { place: target_scope(asked.key.as_deref())?, asked };
+    Reply::from_read(dispatcher.dispatch(&call.request, &request).await?, |result| {
+        Reply::json(&result.convert())
     })
 }
 
-fn place(key: Option<&str>) -> Result<Place, ApiError> {
+fn target_scope(key: Option<&str>) -> Result<RequestTarget, ApiError> {
     let name = key
         .map(KeyName::new)
         .transpose()
         .map_err(|why| ApiError::invalid(format!("`key`: {why}")))?;
-    Ok(name.map_or(Place::Namespace, Place::Key))
+    Ok(name.map_or(RequestTarget::Namespace, RequestTarget::Key))
 }
 
 fn reply_with_revision(policy: gateway::access::Policy) -> HandlerResult {
     let policy = policy.convert();
-    Ok(Reply::json(&policy)?.at(policy.revision))
+    Ok(Reply::json(&policy)?.with_revision(policy.revision))
 }

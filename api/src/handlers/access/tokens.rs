@@ -16,13 +16,13 @@ use crate::routes::route::Parameter;
 pub(crate) const LIST: &[Parameter] = &[
     pagination::SIZE,
     pagination::TOKEN,
-    Parameter { name: "kind", words: &["token", "session"], describe: "Defaults to `token`" },
+    Parameter { name: "kind", values: &["token", "session"], description: "Defaults to `token`" },
 ];
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let request =
         CreateToken { new: new_token(&call)?.convert(), is_confined: call.names_namespace() };
-    Reply::changed(dispatcher.dispatch(&call.request, &request).await?, |(id, secret)| {
+    Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |(id, secret)| {
         created_reply(&id.to_string(), &secret)
     })
 }
@@ -46,7 +46,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     let seen = dispatcher
         .dispatch(&call.request, &ListTokens { kind, page: pagination::page(&call)? })
         .await?;
-    Reply::seen(seen, |(tokens, last)| {
+    Reply::from_read(seen, |(tokens, last)| {
         Reply::json(&wire::Tokens {
             tokens: tokens.convert(),
             next_page_token: pagination::token(last),
@@ -57,7 +57,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 pub(crate) async fn seen(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let seen =
         dispatcher.dispatch(&call.request, &ListSeenTokens { node: call.node_id()? }).await?;
-    Reply::seen(seen, |tokens| {
+    Reply::from_read(seen, |tokens| {
         Reply::json(&wire::Tokens { tokens: tokens.convert(), next_page_token: None })
     })
 }
@@ -66,13 +66,13 @@ pub(crate) async fn renew(dispatcher: Dispatcher<Services>, call: RestRequest) -
     let wire::RenewToken { ttl } = call.json_or_default()?;
     let renewed =
         dispatcher.dispatch(&call.request, &RenewToken { id: call.token_id()?, ttl }).await?;
-    Reply::changed(renewed, |token| Reply::json(&token.convert()))
+    Reply::from_change(renewed, |token| Reply::json(&token.convert()))
 }
 
 pub(crate) async fn revoke(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::changed(
+    Reply::from_change(
         dispatcher.dispatch(&call.request, &RevokeToken { id: call.token_id()? }).await?,
-        |()| Ok(Reply::done()),
+        |()| Ok(Reply::no_content()),
     )
 }
 

@@ -5,10 +5,10 @@ use std::time::Duration;
 use axum::body::Body;
 use futures_util::{StreamExt, stream};
 use gateway::requests::PruneAudit;
-use gateway::{Dispatcher, Found, Prune, Reader, Search, Services};
+use gateway::{AuditQuery, AuditReader, Dispatcher, PruneRequest, SearchPage, Services};
 use merkle_log::{Outcome, Tile};
 use model_types::Action;
-use pipeline::{Error, Place};
+use pipeline::{Error, RequestTarget};
 use tokio::time::{Instant, sleep};
 
 use crate::convert::Convert;
@@ -22,49 +22,58 @@ use crate::routes::route::Parameter;
 
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 
-const TAIL: Duration = Duration::from_mins(10);
-const LOOK: Duration = Duration::from_millis(100);
+const TAIL_DURATION_MAX: Duration = Duration::from_mins(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-const fn any(name: &'static str, describe: &'static str) -> Parameter {
-    Parameter { name, words: &[], describe }
+const fn text_parameter(name: &'static str, describe: &'static str) -> Parameter {
+    Parameter { name, values: &[], description: describe }
 }
 
-pub(crate) const AFTER: Parameter = any("after_leaf", "Only records with a higher index");
+pub(crate) const AFTER: Parameter =
+    text_parameter("after_leaf", "Only records with a higher index");
 pub(crate) const WAIT: Parameter = Parameter {
-    words: &["true", "false"],
-    ..any("wait", "If `true`, waits a few seconds for an up-to-date checkpoint")
+    values: &["true", "false"],
+    ..text_parameter("wait", "If `true`, waits a few seconds for an up-to-date checkpoint")
 };
 pub(crate) const COSIGNED: Parameter = Parameter {
-    words: &["true", "false"],
-    ..any(
+    values: &["true", "false"],
+    ..text_parameter(
         "cosigned",
         "If `true`, returns the newest majority-signed checkpoint, with witness cosignatures",
     )
 };
 pub(crate) const SIZES: &[Parameter] = &[
-    any("from", "The older tree size. Defaults to 0"),
-    any("to", "The newer tree size. Defaults to the current size"),
+    text_parameter("from", "The older tree size. Defaults to 0"),
+    text_parameter("to", "The newer tree size. Defaults to the current size"),
 ];
 pub(crate) const SEARCH: &[Parameter] = &[
     pagination::SIZE,
     pagination::TOKEN,
-    any("key", "Only records for the key with this name or id"),
-    any("principal", "A principal, such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`"),
-    any("action", "Only records of this action (an OpenAPI operation id)"),
-    Parameter { words: &Outcome::WORDS, ..any("outcome", "Only records with this outcome") },
-    any("operation", "Only the attempts of the request with this operation id"),
-    any("request_id", "Only records with this `X-Request-Id`"),
-    any("from", "Only records at or after this time"),
-    any("to", "Only records at or before this time"),
+    text_parameter("key", "Only records for the key with this name or id"),
+    text_parameter(
+        "principal",
+        "A principal, such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`",
+    ),
+    text_parameter("action", "Only records of this action (an OpenAPI operation id)"),
+    Parameter {
+        values: &Outcome::NAMES,
+        ..text_parameter("outcome", "Only records with this outcome")
+    },
+    text_parameter("operation", "Only the attempts of the request with this operation id"),
+    text_parameter("request_id", "Only records with this `X-Request-Id`"),
+    text_parameter("from", "Only records at or after this time"),
+    text_parameter("to", "Only records at or before this time"),
     AFTER,
     Parameter {
-        words: &["newest", "oldest"],
-        ..any("order", "Which records come first. Defaults to `newest`")
+        values: &["newest", "oldest"],
+        ..text_parameter("order", "Which records come first. Defaults to `newest`")
     },
 ];
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::json(&read(&dispatcher, &call, Action::ShowAudit).await?.status().await?.convert())
+    Reply::json(
+        &open_reader(&dispatcher, &call, Action::ShowAudit).await?.status().await?.convert(),
+    )
 }
 
 pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -85,7 +94,7 @@ pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) 
             time.map(|time| time.0).map_err(|why| ApiError::malformed(format!("`{name}`: {why}")))
         }
     };
-    let search = Search {
+    let search = AuditQuery {
         leaves,
         newest_first: call.parameter("order") != Some("oldest"),
         limit: page.size,
@@ -98,15 +107,15 @@ pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) 
         operation: text("operation"),
         request_id: text("request_id"),
     };
-    let Found { entries, rest } =
-        read(&dispatcher, &call, Action::SearchAudit).await?.search(search).await?;
+    let SearchPage { entries, remaining: rest } =
+        open_reader(&dispatcher, &call, Action::SearchAudit).await?.search(search).await?;
     let rest = (!rest.is_empty()).then(|| format!("{}-{}", rest.start, rest.end));
     Reply::json(&wire::AuditEntries { entries, next_page_token: pagination::token(rest) })
 }
 
 pub(crate) async fn entry(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    let leaf = index("leaf", call.segment("leaf"))?;
-    let reader = read(&dispatcher, &call, Action::ShowAuditEntry).await?;
+    let leaf = parse_index("leaf", call.segment("leaf"))?;
+    let reader = open_reader(&dispatcher, &call, Action::ShowAuditEntry).await?;
     Reply::json(&reader.entry(leaf).await?)
 }
 
@@ -114,8 +123,8 @@ pub(crate) async fn proof(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> Result<StreamedReply, ApiError> {
-    let leaf = index("leaf", call.segment("leaf"))?;
-    let reader = read(&dispatcher, &call, Action::ProveAuditEntry).await?;
+    let leaf = parse_index("leaf", call.segment("leaf"))?;
+    let reader = open_reader(&dispatcher, &call, Action::ProveAuditEntry).await?;
     let proof = reader.inclusion(leaf, is_set(&call, WAIT)).await?;
     Ok(body(
         TEXT,
@@ -127,9 +136,9 @@ pub(crate) async fn checkpoint(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> Result<StreamedReply, ApiError> {
-    let reader = read(&dispatcher, &call, Action::ShowCheckpoint).await?;
-    let least = if is_set(&call, WAIT) { reader.size()? } else { 0 };
-    let found = reader.checkpoint(least, is_set(&call, COSIGNED), true).await?;
+    let reader = open_reader(&dispatcher, &call, Action::ShowCheckpoint).await?;
+    let min_size = if is_set(&call, WAIT) { reader.size()? } else { 0 };
+    let found = reader.checkpoint(min_size, is_set(&call, COSIGNED), true).await?;
     Ok(body(TEXT, found.ok_or_else(|| Problem::not_yet("no such checkpoint is signed yet"))?.1))
 }
 
@@ -138,7 +147,7 @@ pub(crate) async fn tile(
     call: RestRequest,
 ) -> Result<StreamedReply, ApiError> {
     let tile = Tile::parse(call.segment("tile"));
-    let reader = read(&dispatcher, &call, Action::ShowTile).await?;
+    let reader = open_reader(&dispatcher, &call, Action::ShowTile).await?;
     Ok(body(
         wire::OCTETS,
         reader.tile(tile.ok_or_else(|| Error::NotFound("the tile".into()))?).await?,
@@ -150,20 +159,22 @@ pub(crate) async fn consistency(
     call: RestRequest,
 ) -> HandlerResult {
     let (from, to) = (optional(&call, "from")?, optional(&call, "to")?);
-    let reader = read(&dispatcher, &call, Action::ProveConsistency).await?;
+    let reader = open_reader(&dispatcher, &call, Action::ProveConsistency).await?;
     Reply::json(
         &reader.consistency(from.unwrap_or(0), to.unwrap_or(reader.size()?)).await?.convert(),
     )
 }
 
 pub(crate) async fn signers(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::json(&read(&dispatcher, &call, Action::ShowAuditSigners).await?.signers()?.convert())
+    Reply::json(
+        &open_reader(&dispatcher, &call, Action::ShowAuditSigners).await?.signers()?.convert(),
+    )
 }
 
 pub(crate) async fn tag(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::AuditText { text } = call.json()?;
     Reply::json(&wire::AuditTags {
-        tags: read(&dispatcher, &call, Action::TagText).await?.tags(&text)?,
+        tags: open_reader(&dispatcher, &call, Action::TagText).await?.tags(&text)?,
     })
 }
 
@@ -172,10 +183,11 @@ pub(crate) async fn prune(dispatcher: Dispatcher<Services>, call: RestRequest) -
     let archived = archived_sha256.map(hex::FromHex::from_hex).transpose();
     let archived = archived
         .map_err(|_| ApiError::invalid("`archived_sha256` must be 64 hexadecimal digits"))?;
-    let prune = Prune { before, archived, consent: consent(statement, signatures)? };
-    Reply::changed(dispatcher.dispatch(&call.request, &PruneAudit { prune }).await?, |minimum| {
-        Reply::json(&wire::AuditPruned { minimum })
-    })
+    let prune = PruneRequest { before, archived, consent: consent(statement, signatures)? };
+    Reply::from_change(
+        dispatcher.dispatch(&call.request, &PruneAudit { prune }).await?,
+        |minimum| Reply::json(&wire::AuditPruned { minimum }),
+    )
 }
 
 pub(crate) async fn tail(
@@ -183,52 +195,54 @@ pub(crate) async fn tail(
     call: RestRequest,
 ) -> Result<StreamedReply, ApiError> {
     let first = first_after(&call)?;
-    let reader = read(&dispatcher, &call, Action::TailAudit).await?;
-    let (mut next, until) = (first.unwrap_or(reader.size()?), Instant::now() + TAIL);
+    let reader = open_reader(&dispatcher, &call, Action::TailAudit).await?;
+    let (mut next, until) = (first.unwrap_or(reader.size()?), Instant::now() + TAIL_DURATION_MAX);
     // Read the first page now, because an error status can only be sent before streaming starts.
     // A later error just ends the stream, and the client sees it when it reconnects.
-    let begun = Some(lines(&reader, &mut next).await?).filter(|lines| !lines.is_empty());
+    let first_page =
+        Some(read_json_lines(&reader, &mut next).await?).filter(|lines| !lines.is_empty());
     let rest = stream::unfold(
         (dispatcher, reader, next),
         move |(dispatcher, reader, mut next)| async move {
             while Instant::now() < until
                 && dispatcher.health().phase != gateway::Phase::Draining
-                && reader.may_go_on()
+                && reader.is_still_authorized()
             {
                 if next < reader.size().ok()? {
                     return Some((
-                        lines(&reader, &mut next).await.ok()?,
+                        read_json_lines(&reader, &mut next).await.ok()?,
                         (dispatcher, reader, next),
                     ));
                 }
-                sleep(LOOK).await;
+                sleep(POLL_INTERVAL).await;
             }
             None
         },
     );
-    let all = stream::iter(begun).chain(rest).map(Ok::<_, Error>);
+    let all = stream::iter(first_page).chain(rest).map(Ok::<_, Error>);
     Ok(body(wire::JSON_LINES, Body::from_stream(all)))
 }
 
 /// Opens the audit log for the caller. If the path has no namespace, searches cover the whole log
 /// for callers with cluster-wide permission, and the `default` namespace for other callers.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others are about the whole tree")]
-async fn read(
+async fn open_reader(
     dispatcher: &Dispatcher<Services>,
     call: &RestRequest,
     action: Action,
-) -> Result<Reader, ApiError> {
+) -> Result<AuditReader, ApiError> {
     let place = match action {
-        _ if call.names_namespace() => Place::Namespace,
-        Action::SearchAudit | Action::ShowAuditEntry | Action::TailAudit => Place::Widest,
-        _ => Place::Cluster,
+        _ if call.names_namespace() => RequestTarget::Namespace,
+        Action::SearchAudit | Action::ShowAuditEntry | Action::TailAudit => RequestTarget::Widest,
+        _ => RequestTarget::Cluster,
     };
     Ok(dispatcher.audit(&call.request, action, place).await?)
 }
 
-async fn lines(reader: &Reader, next: &mut u64) -> Result<Vec<u8>, Error> {
-    let found = reader.search(Search::all(*next..u64::MAX, wire::PAGE_SIZE_MAX as usize)).await?;
-    *next = found.rest.start;
+async fn read_json_lines(reader: &AuditReader, next: &mut u64) -> Result<Vec<u8>, Error> {
+    let found =
+        reader.search(AuditQuery::all(*next..u64::MAX, wire::PAGE_SIZE_MAX as usize)).await?;
+    *next = found.remaining.start;
     let mut lines = Vec::new();
     for entry in &found.entries {
         serde_json::to_writer(&mut lines, entry)
@@ -251,10 +265,10 @@ fn first_after(call: &RestRequest) -> Result<Option<u64>, ApiError> {
 }
 
 fn optional(call: &RestRequest, name: &str) -> Result<Option<u64>, ApiError> {
-    call.parameter(name).map(|text| index(name, text)).transpose()
+    call.parameter(name).map(|text| parse_index(name, text)).transpose()
 }
 
-fn index(name: &str, text: &str) -> Result<u64, ApiError> {
+fn parse_index(name: &str, text: &str) -> Result<u64, ApiError> {
     number(text)
         .map(i64::unsigned_abs)
         .ok_or_else(|| ApiError::malformed(format!("`{name}` must be a number from 0 to 2^63 - 1")))

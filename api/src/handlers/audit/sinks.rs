@@ -15,13 +15,16 @@ pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) 
     let body: Extended<wire::CreateSink, wire::SinkTransport> = call.json()?;
     let (new, transport) = (body.base.convert(), body.extension.convert());
     let created = dispatcher.dispatch(&call.request, &CreateSink { new, transport }).await?;
-    Reply::changed(created, |sink| Ok(Reply::json(&sink.convert())?.status(StatusCode::CREATED)))
+    Reply::from_change(
+        created,
+        |sink| Ok(Reply::json(&sink.convert())?.status(StatusCode::CREATED)),
+    )
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let seen =
         dispatcher.dispatch(&call.request, &ListSinks { page: pagination::page(&call)? }).await?;
-    Reply::seen(seen, |(sinks, last)| {
+    Reply::from_read(seen, |(sinks, last)| {
         Reply::json(&wire::Sinks {
             sinks: sinks.convert(),
             next_page_token: pagination::token(last),
@@ -32,14 +35,14 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let seen =
         dispatcher.dispatch(&call.request, &ShowSink { id: call.segment("id").into() }).await?;
-    Reply::seen(seen, |sink| Reply::json(&sink.convert()))
+    Reply::from_read(seen, |sink| Reply::json(&sink.convert()))
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let body: Extended<wire::UpdateSink, wire::SinkTransport> = call.json()?;
     let (patch, transport) = (body.base.convert(), body.extension.convert());
     let update = UpdateSink { id: call.segment("id").into(), patch, transport };
-    Reply::changed(dispatcher.dispatch(&call.request, &update).await?, |sink| {
+    Reply::from_change(dispatcher.dispatch(&call.request, &update).await?, |sink| {
         Reply::json(&sink.convert())
     })
 }
@@ -47,5 +50,5 @@ pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) 
 pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let deleted =
         dispatcher.dispatch(&call.request, &DeleteSink { id: call.segment("id").into() }).await?;
-    Reply::changed(deleted, |()| Ok(Reply::done()))
+    Reply::from_change(deleted, |()| Ok(Reply::no_content()))
 }

@@ -9,13 +9,13 @@ use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::seen(dispatcher.dispatch(&call.request, &ListWitnesses {}).await?, rendered)
+    Reply::from_read(dispatcher.dispatch(&call.request, &ListWitnesses {}).await?, rendered)
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::UpdateWitnesses { witnesses } = call.json()?;
     let change = UpdateWitnesses { witnesses: witnesses.convert() };
-    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, rendered)
+    Reply::from_change(dispatcher.dispatch(&call.request, &change).await?, rendered)
 }
 
 fn rendered(witnesses: Vec<gateway::audit::Witness>) -> HandlerResult {

@@ -3,8 +3,8 @@
 use axum::body::Body;
 use futures_util::stream;
 use gateway::requests::ListTombstones;
-use gateway::{Backup, Dispatcher, Forbidding, Services};
-use model::{Forbidden, Phase, Tombstone};
+use gateway::{BackupStream, Dispatcher, Services, TombstonePage};
+use model::{Phase, Tombstone, TombstoneState};
 
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
@@ -18,7 +18,8 @@ pub(crate) async fn make(
     call: RestRequest,
 ) -> Result<StreamedReply, ApiError> {
     let wire::MakeBackup { recipients } = call.json()?;
-    let Backup { index, bytes, pieces } = dispatcher.backup(&call.request, &recipients).await?;
+    let BackupStream { index, bytes, chunks: pieces } =
+        dispatcher.backup(&call.request, &recipients).await?;
     let pieces = stream::unfold(pieces, |mut pieces| async move {
         let piece = pieces.recv().await?;
         Some((piece, pieces))
@@ -38,7 +39,7 @@ pub(crate) async fn tombstones(
     let page = pagination::page(&call)?;
     let seen = dispatcher.dispatch(&call.request, &ListTombstones { page }).await?;
     let index = seen.index;
-    Reply::seen(seen, |Forbidding { cluster, lineage, tombstones, last, has_phases }| {
+    Reply::from_read(seen, |TombstonePage { cluster, lineage, tombstones, last, has_phases }| {
         Reply::json(&wire::Tombstones {
             version: has_phases.then_some(wire::Tombstones::VERSION),
             index,
@@ -52,11 +53,11 @@ pub(crate) async fn tombstones(
 
 fn to_response(tombstone: &Tombstone) -> wire::Tombstone {
     let (state, destroy_at) = match tombstone.forbidden {
-        Forbidden::Disabled => (wire::TombstoneState::Disabled, None),
-        Forbidden::DestructionScheduled { at } => {
+        TombstoneState::Disabled => (wire::TombstoneState::Disabled, None),
+        TombstoneState::DestructionScheduled { at } => {
             (wire::TombstoneState::DestructionScheduled, Some(render::time(at)))
         }
-        Forbidden::Destroyed => (wire::TombstoneState::Destroyed, None),
+        TombstoneState::Destroyed => (wire::TombstoneState::Destroyed, None),
     };
     let version = tombstone.version.map(|version| version.0);
     wire::Tombstone {

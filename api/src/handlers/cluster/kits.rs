@@ -2,7 +2,7 @@
 
 use axum::http::StatusCode;
 use gateway::requests::{DropRecoveryKit, ListRecoveryKits, PinRecoveryKit};
-use gateway::{Dispatcher, Escrowed, KitSummary, KitView, Services};
+use gateway::{Dispatcher, EscrowedKek, KitSummary, KitView, Services};
 use trust::KitStatement;
 
 use crate::parse::request::RestRequest;
@@ -11,7 +11,7 @@ use crate::response::render;
 use crate::response::reply::Reply;
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::seen(dispatcher.dispatch(&call.request, &ListRecoveryKits {}).await?, |kits| {
+    Reply::from_read(dispatcher.dispatch(&call.request, &ListRecoveryKits {}).await?, |kits| {
         Reply::json(&wire::RecoveryKits {
             recovery_kits: kits.into_iter().map(to_response).collect(),
         })
@@ -23,13 +23,13 @@ pub(crate) async fn pin(dispatcher: Dispatcher<Services>, call: RestRequest) -> 
     let (statement, signatures) = (statement.0, signatures.0);
     let pinned =
         dispatcher.dispatch(&call.request, &PinRecoveryKit { statement, signatures }).await?;
-    Reply::changed(pinned, |kit| Ok(Reply::json(&bare(kit))?.status(StatusCode::CREATED)))
+    Reply::from_change(pinned, |kit| Ok(Reply::json(&bare(kit))?.status(StatusCode::CREATED)))
 }
 
 pub(crate) async fn drop(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let id = call.kit_id()?;
     let dropped = dispatcher.dispatch(&call.request, &DropRecoveryKit { id }).await?;
-    Reply::changed(dropped, |_| Ok(Reply::done()))
+    Reply::from_change(dropped, |_| Ok(Reply::no_content()))
 }
 
 pub(crate) fn summary(kit: KitSummary) -> wire::RecoveryKitStatus {
@@ -57,8 +57,8 @@ fn bare(kit: KitStatement) -> wire::RecoveryKit {
     }
 }
 
-fn escrow(escrowed: Escrowed) -> wire::Escrow {
-    let Escrowed { epoch, state, kek, share, canary } = escrowed;
+fn escrow(escrowed: EscrowedKek) -> wire::Escrow {
+    let EscrowedKek { epoch, state, kek, share, canary } = escrowed;
     wire::Escrow {
         epoch: epoch.0,
         state: render::kek_state(state),

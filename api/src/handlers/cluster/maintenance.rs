@@ -21,7 +21,7 @@ pub(crate) async fn rotate_kek(
     // the rotation.
     let shown = dispatcher.dispatch(&call.request, &ShowCluster {}).await;
     let total = shown.map_or(0, |seen| seen.value.kek.total);
-    Reply::changed(changed, |epoch| {
+    Reply::from_change(changed, |epoch| {
         Reply::json(&wire::Kek {
             epoch: epoch.epoch.0,
             state: render::kek_state(epoch.state),
@@ -42,7 +42,7 @@ pub(crate) async fn show_operators(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    Reply::seen(dispatcher.dispatch(&call.request, &ShowOperators {}).await?, |seen| {
+    Reply::from_read(dispatcher.dispatch(&call.request, &ShowOperators {}).await?, |seen| {
         let bytes = |list: Vec<Vec<u8>>| list.into_iter().map(Into::into).collect();
         Reply::json(&wire::ClusterOperators {
             lineage_id: seen.lineage.to_string(),
@@ -63,11 +63,11 @@ pub(crate) async fn rotate_operators(
     let (statement, signatures) = (statement.0, signatures.0);
     let rotated =
         dispatcher.dispatch(&call.request, &RotateOperators { statement, signatures }).await?;
-    Reply::changed(rotated, |()| Ok(Reply::done()))
+    Reply::from_change(rotated, |()| Ok(Reply::no_content()))
 }
 
 pub(crate) async fn show_ca(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::seen(dispatcher.dispatch(&call.request, &ShowCa {}).await?, |authority| {
+    Reply::from_read(dispatcher.dispatch(&call.request, &ShowCa {}).await?, |authority| {
         Reply::json(&wire::ClusterCa {
             bundle: authority.trusted.concat(),
             next_issues_from: authority.next_issues_from.map(render::time),
@@ -83,7 +83,7 @@ pub(crate) async fn rotate_ca(
     let wire::RotateCa { after } = call.json_or_default()?;
     let after = render::span(after.unwrap_or(wire::Span::from_days(1)));
     let rotated = dispatcher.dispatch(&call.request, &RotateCa { after }).await?;
-    Reply::changed(rotated, |()| Ok(Reply::done()))
+    Reply::from_change(rotated, |()| Ok(Reply::no_content()))
 }
 
 pub(crate) async fn drop_former_ca(
@@ -91,11 +91,11 @@ pub(crate) async fn drop_former_ca(
     call: RestRequest,
 ) -> HandlerResult {
     let dropped = dispatcher.dispatch(&call.request, &DropFormerCa {}).await?;
-    Reply::changed(dropped, |()| Ok(Reply::done()))
+    Reply::from_change(dropped, |()| Ok(Reply::no_content()))
 }
 
 pub(crate) async fn snapshot(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     call.no_body()?;
     let seen = dispatcher.dispatch(&call.request, &MakeSnapshot {}).await?;
-    Reply::seen(seen, |index| Reply::json(&wire::Snapshot { index }))
+    Reply::from_read(seen, |index| Reply::json(&wire::Snapshot { index }))
 }

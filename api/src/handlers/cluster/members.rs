@@ -5,9 +5,9 @@ use gateway::requests::{
     ListJoins, RemoveNode, RevokeJoinToken, TransferLeader, UncordonNode,
 };
 use gateway::{Dispatcher, NewJoinToken, Services};
-use model::{Enrolment, Join, JoinStatus, JoinToken, Member, Standing};
+use model::{Enrolment, Join, JoinStatus, JoinToken, Member, MembershipState};
 use model_types::{NodeId, NodeName};
-use pipeline::Changed;
+use pipeline::ChangeResponse;
 
 use crate::handlers::access::tokens;
 use crate::parse::pagination;
@@ -20,14 +20,14 @@ use crate::routes::route::Parameter;
 
 pub(crate) const FORCE: Parameter = Parameter {
     name: "force",
-    words: &["true", "false"],
-    describe: "`true` removes the node even if the cluster then cannot tolerate another failure",
+    values: &["true", "false"],
+    description: "`true` removes the node even if the cluster then cannot tolerate another failure",
 };
 
 pub(crate) const HSM_LOST: Parameter = Parameter {
     name: "hsm_lost",
-    words: &["true", "false"],
-    describe: "`true` if the node's HSM is lost or stolen: every key that it can unwrap is rotated",
+    values: &["true", "false"],
+    description: "`true` if the node's HSM is lost or stolen: every key that it can unwrap is rotated",
 };
 
 pub(crate) async fn create_join_token(
@@ -35,15 +35,15 @@ pub(crate) async fn create_join_token(
     call: RestRequest,
 ) -> HandlerResult {
     let new = new_join_token(call.json()?)?;
-    let Changed { value: (token, secret), revision, replayed, index } =
+    let ChangeResponse { value: (token, secret), revision, replayed, index } =
         dispatcher.dispatch(&call.request, &CreateJoinToken { new }).await?;
-    let created = Changed { value: (), revision, replayed, index };
-    Reply::changed(created, |()| tokens::created_reply(&token.id.to_string(), &secret))
+    let created = ChangeResponse { value: (), revision, replayed, index };
+    Reply::from_change(created, |()| tokens::created_reply(&token.id.to_string(), &secret))
 }
 
 /// Lists the join requests that are waiting for an operator's approval.
 pub(crate) async fn joins(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::seen(dispatcher.dispatch(&call.request, &ListJoins {}).await?, |joins| {
+    Reply::from_read(dispatcher.dispatch(&call.request, &ListJoins {}).await?, |joins| {
         let waits = |(join, _): &(Join, _)| join.status == JoinStatus::AwaitingApproval;
         let waiting = joins.into_iter().filter(waits);
         Reply::json(&wire::Joins { joins: waiting.map(join_response).collect() })
@@ -54,7 +54,7 @@ pub(crate) async fn join_tokens(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    Reply::seen(dispatcher.dispatch(&call.request, &ListJoinTokens {}).await?, |tokens| {
+    Reply::from_read(dispatcher.dispatch(&call.request, &ListJoinTokens {}).await?, |tokens| {
         let join_tokens = tokens.into_iter().map(join_token_response).collect();
         Reply::json(&wire::JoinTokens { join_tokens })
     })
@@ -69,7 +69,7 @@ pub(crate) async fn grant_joins(
     let (statement, signatures) = (statement.0, signatures.0);
     let granted =
         dispatcher.dispatch(&call.request, &GrantJoins { token, statement, signatures }).await?;
-    Reply::changed(granted, |()| Ok(Reply::done()))
+    Reply::from_change(granted, |()| Ok(Reply::no_content()))
 }
 
 pub(crate) async fn revoke_join_token(
@@ -78,7 +78,7 @@ pub(crate) async fn revoke_join_token(
 ) -> HandlerResult {
     let id = call.token_id()?;
     let revoked = dispatcher.dispatch(&call.request, &RevokeJoinToken { id }).await?;
-    Reply::changed(revoked, |()| Ok(Reply::done()))
+    Reply::from_change(revoked, |()| Ok(Reply::no_content()))
 }
 
 pub(crate) async fn approve(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -96,7 +96,7 @@ pub(crate) async fn remove_node(
     let lost = call.parameter(HSM_LOST.name) == Some("true");
     let node = call.node_id()?;
     let removed = dispatcher.dispatch(&call.request, &RemoveNode { node, force, lost }).await?;
-    Reply::changed(removed, |_| Ok(Reply::done()))
+    Reply::from_change(removed, |_| Ok(Reply::no_content()))
 }
 
 /// Lists the key versions that an attacker with a node's lost HSM and its Raft log can unwrap.
@@ -104,7 +104,7 @@ pub(crate) async fn exposed(dispatcher: Dispatcher<Services>, call: RestRequest)
     let page = pagination::page(&call)?;
     let node = call.node_id()?;
     let seen = dispatcher.dispatch(&call.request, &ListExposedVersions { node, page }).await?;
-    Reply::seen(seen, |(versions, last)| {
+    Reply::from_read(seen, |(versions, last)| {
         let versions = versions.into_iter().map(|one| wire::ExposedVersion {
             primary: one.key.primary == one.version,
             namespace: one.key.namespace.into(),
@@ -136,7 +136,7 @@ pub(crate) async fn transfer_leader(
     let wire::TransferLeader { to } = call.json_or_default()?;
     let to = to.map(NodeId);
     let seen = dispatcher.dispatch(&call.request, &TransferLeader { to }).await?;
-    Reply::seen(seen, |to| Reply::json(&wire::TransferLeader { to: Some(to.0) }))
+    Reply::from_read(seen, |to| Reply::json(&wire::TransferLeader { to: Some(to.0) }))
 }
 
 fn new_join_token(body: wire::CreateJoinToken) -> Result<NewJoinToken, ApiError> {
@@ -187,8 +187,8 @@ fn join_response((join, enrolment): (Join, Option<Enrolment>)) -> wire::Join {
     }
 }
 
-fn member(changed: Changed<Member>) -> HandlerResult {
-    Reply::changed(changed, |member| {
+fn member(changed: ChangeResponse<Member>) -> HandlerResult {
+    Reply::from_change(changed, |member| {
         Reply::json(&wire::NodeStatus {
             id: member.node.0,
             name: member.name,
@@ -196,7 +196,7 @@ fn member(changed: Changed<Member>) -> HandlerResult {
             zone: member.zone,
             role: None,
             phase: None,
-            cordoned: member.standing == Standing::Cordoned,
+            cordoned: member.standing == MembershipState::Cordoned,
             hsm: None,
             applied_index: None,
             lag: None,
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_join_token_has_its_defaults_and_admits_nobody() {
+    fn join_tokens_have_defaults_and_reject_auto_approve() {
         let new = |json| new_join_token(serde_json::from_str(json).unwrap());
         let token = new(r#"{"ttl":"1h"}"#).unwrap();
         assert_eq!((token.uses, token.role), (1, model_types::MemberRole::Voter));

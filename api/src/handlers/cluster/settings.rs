@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use gateway::requests::{ShowSettings, UpdateSettings};
-use gateway::{ClusterSettings, ClusterSettingsPatch, Consent, Dispatcher, Services};
+use gateway::{ClusterSettings, ClusterSettingsPatch, Dispatcher, OperatorConsent, Services};
 use model::{
     KekPolicy, KekPolicyPatch, KeySettingsPatch, SafeguardsPatch, Settings, SettingsPatch,
 };
 use model_types::Span;
-use model_types::host::{LISTED_MAX, canonical};
+use model_types::host::{CERTIFICATE_NAMES_MAX, canonical};
 use wire::{Bytes64, Patch};
 
 use crate::parse::request::RestRequest;
@@ -18,7 +18,7 @@ use crate::response::render;
 use crate::response::reply::Reply;
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::seen(dispatcher.dispatch(&call.request, &ShowSettings {}).await?, |settings| {
+    Reply::from_read(dispatcher.dispatch(&call.request, &ShowSettings {}).await?, |settings| {
         to_response(&settings)
     })
 }
@@ -26,7 +26,7 @@ pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let patch = settings_patch(&call.json()?)?;
     let changed = dispatcher.dispatch(&call.request, &UpdateSettings { patch }).await?;
-    Reply::changed(changed, |settings| to_response(&settings))
+    Reply::from_change(changed, |settings| to_response(&settings))
 }
 
 fn to_response(
@@ -92,13 +92,13 @@ fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, Ap
 pub(crate) fn consent(
     statement: Option<Bytes64>,
     signatures: Option<Bytes64>,
-) -> Result<Option<Consent>, ApiError> {
+) -> Result<Option<OperatorConsent>, ApiError> {
     if statement.iter().chain(&signatures).any(Bytes64::is_empty) {
         return Err(ApiError::invalid("`statement` and `signatures` must not be empty"));
     }
     Ok(statement
         .zip(signatures)
-        .map(|(statement, by)| Consent { statement: statement.0, signatures: by.0 }))
+        .map(|(statement, by)| OperatorConsent { statement: statement.0, signatures: by.0 }))
 }
 
 fn audit_patch(patch: &Patch<wire::AuditSettingsPatch>) -> Option<model::AuditSettingsPatch> {
@@ -121,9 +121,9 @@ fn audit_patch(patch: &Patch<wire::AuditSettingsPatch>) -> Option<model::AuditSe
 }
 
 fn hosts(names: &[String]) -> Result<BTreeSet<String>, ApiError> {
-    if names.len() > LISTED_MAX {
+    if names.len() > CERTIFICATE_NAMES_MAX {
         return Err(ApiError::invalid(format!(
-            "`certificate_names` must have at most {LISTED_MAX} names"
+            "`certificate_names` must have at most {CERTIFICATE_NAMES_MAX} names"
         )));
     }
     let host = |(at, name): (usize, &String)| {

@@ -2,10 +2,11 @@
 
 use gateway::requests::ShowCluster;
 use gateway::{
-    BackupView, ClusterStatus, Dispatcher, ExposureView, FormatSwitch, Holdup, InstallationStatus,
-    KekStatus, NodeRecovery, NodeStatus, NodeView, Outgoing, RecoveryPath, Services,
+    AutoBootstrapStatus, BackupView, ClusterStatus, Dispatcher, ExposureView, FormatSwitch,
+    KekStatus, NodeRecovery, NodeStatus, NodeView, OutgoingEpoch, RecoveryPath, Services,
+    UpgradeBlocker,
 };
-use model::Standing;
+use model::MembershipState;
 use model_types::NodeId;
 use wire::{NodeHsm, StateDigest};
 
@@ -19,12 +20,12 @@ use crate::response::reply::Reply;
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let age = dispatcher.leader_contact_age().filter(|_| call.request.stale);
     let age = age.map(|age| wire::Span(age.as_secs() * 1000));
-    Reply::seen(dispatcher.dispatch(&call.request, &ShowCluster {}).await?, |status| {
+    Reply::from_read(dispatcher.dispatch(&call.request, &ShowCluster {}).await?, |status| {
         Reply::json(&wire::ClusterStatus { age, ..to_response(status) })
     })
 }
 
-fn installation(status: InstallationStatus) -> wire::Installation {
+fn installation(status: AutoBootstrapStatus) -> wire::Installation {
     wire::Installation {
         operator_key_made: status.operator_made,
         first_token_waits: status.first_token_waits,
@@ -86,11 +87,11 @@ fn key_to_rotate((namespace, name): (model_types::Namespace, String)) -> wire::K
 }
 
 fn format_switch(switch: FormatSwitch) -> wire::FormatSwitch {
-    let wait = |(node, holdup): (NodeId, Holdup)| wire::FormatWait {
+    let wait = |(node, holdup): (NodeId, UpgradeBlocker)| wire::FormatWait {
         node: node.0,
         reason: match holdup {
-            Holdup::Absent => wire::FormatWaitReason::NoAnswer,
-            Holdup::ReadsOlder => wire::FormatWaitReason::ReadsOlder,
+            UpgradeBlocker::Absent => wire::FormatWaitReason::NoAnswer,
+            UpgradeBlocker::ReadsOlder => wire::FormatWaitReason::ReadsOlder,
         },
     };
     wire::FormatSwitch {
@@ -116,8 +117,8 @@ fn recovery(found: NodeRecovery) -> wire::NodeRecovery {
 fn succession(before: model::Succession) -> wire::Succession {
     wire::Succession {
         cause: match before.cause {
-            model::Cause::Restored => wire::SuccessionCause::Restored,
-            model::Cause::Recovered => wire::SuccessionCause::Recovered,
+            model::SuccessionCause::Restored => wire::SuccessionCause::Restored,
+            model::SuccessionCause::Recovered => wire::SuccessionCause::Recovered,
         },
         from_cluster_id: before.from.to_string(),
         from_index: before.index,
@@ -154,7 +155,7 @@ fn exposure(ExposureView { exposure, versions }: ExposureView) -> wire::Exposure
     }
 }
 
-fn outgoing(one: Outgoing) -> wire::OutgoingEpoch {
+fn outgoing(one: OutgoingEpoch) -> wire::OutgoingEpoch {
     let ids = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| node.0).collect();
     wire::OutgoingEpoch {
         epoch: one.epoch.0,
@@ -209,7 +210,7 @@ fn node(view: NodeView, format_max: Option<u16>, found: Option<NodeRecovery>) ->
         zone: view.zone,
         role,
         phase,
-        cordoned: view.standing == Standing::Cordoned,
+        cordoned: view.standing == MembershipState::Cordoned,
         hsm,
         applied_index,
         lag: view.lag,

@@ -1,7 +1,7 @@
 //! Handlers for key agreement, key encapsulation and key derivation.
 
 use gateway::requests::{Agree, Decapsulate, Derive, Encapsulate};
-use gateway::{AgreeItem, DecapsulateItem, DeriveItem, Dispatcher, Services, Used};
+use gateway::{AgreeItem, DecapsulateItem, DeriveItem, Dispatcher, OperationResult, Services};
 use model_types::Version;
 use wire::Bytes64;
 
@@ -14,7 +14,7 @@ pub(crate) async fn agree(dispatcher: Dispatcher<Services>, call: RestRequest) -
     let (name, body) = (call.key_name()?, call.json::<wire::Agree>()?);
     let text = &body.public_key;
     let public_key = Bytes64::parse(text).map(|bytes| bytes.0).ok();
-    let public_key = public_key.or_else(|| crypto::key::spki_of_pem(text)).ok_or_else(|| {
+    let public_key = public_key.or_else(|| crypto::key::spki_from_pem(text)).ok_or_else(|| {
         ApiError::malformed("`public_key` must be standard base64, or a public key in PEM")
     })?;
     let item = AgreeItem { public_key, version: body.version.map(Version) };
@@ -45,7 +45,7 @@ pub(crate) async fn decapsulate(
     shared(dispatcher.dispatch(&call.request, &Decapsulate { name, item, recipient }).await?)
 }
 
-fn shared(result: Used) -> HandlerResult {
+fn shared(result: OperationResult) -> HandlerResult {
     with_secret(result, |result, shared_secret, sealed| wire::SharedSecret {
         shared_secret,
         sealed,
@@ -62,7 +62,7 @@ pub(crate) async fn derive(dispatcher: Dispatcher<Services>, call: RestRequest) 
     let item =
         DeriveItem { context: body.context.0, bits: body.bits, version: body.version.map(Version) };
     let result = dispatcher.dispatch(&call.request, &Derive { name, item, recipient }).await?;
-    with_secret(result, |Used { key, version, .. }, derived, sealed| wire::Derived {
+    with_secret(result, |OperationResult { key, version, .. }, derived, sealed| wire::Derived {
         derived,
         sealed,
         key,

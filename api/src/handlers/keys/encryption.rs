@@ -5,7 +5,8 @@ use gateway::requests::{
     Decrypt, DecryptAny, DrawRandom, Encrypt, MakeDataKey, MakeDataKeyPair, Reencrypt,
 };
 use gateway::{
-    DecryptItem, Dispatcher, EncryptItem, Recipient, ReencryptItem, Secret, Services, Used,
+    DecryptItem, Dispatcher, EncryptItem, OperationResult, Recipient, ReencryptItem, SecretOutput,
+    Services,
 };
 use model_types::Version;
 use pipeline::Error;
@@ -99,17 +100,18 @@ fn parse_decrypt_items(call: &RestRequest) -> Result<DecryptItems, ApiError> {
 }
 
 fn render_plaintexts(
-    results: Vec<Result<Used, Error>>,
+    results: Vec<Result<OperationResult, Error>>,
     form: ResponseForm,
     call: &RestRequest,
 ) -> HandlerResult {
     let size = results.iter().flatten().map(size_of).sum();
-    let plaintext = |Used { secret, key, version, is_compromised, .. }: Used| Plaintext {
-        secret: render_secret(&secret.expect("what is decrypted has a plaintext")),
-        key,
-        version: version.0,
-        compromised: is_compromised,
-    };
+    let plaintext =
+        |OperationResult { secret, key, version, is_compromised, .. }: OperationResult| Plaintext {
+            secret: render_secret(&secret.expect("what is decrypted has a plaintext")),
+            key,
+            version: version.0,
+            compromised: is_compromised,
+        };
     form.secret(results, plaintext, size, call)
 }
 
@@ -192,8 +194,8 @@ pub(crate) fn recipient(
 /// Renders a result that contains a secret. `render` gets the secret in plaintext or sealed to the
 /// recipient.
 pub(crate) fn with_secret<T: Serialize>(
-    mut result: Used,
-    render: impl FnOnce(Used, Option<SecretBase64>, Option<Bytes64>) -> T,
+    mut result: OperationResult,
+    render: impl FnOnce(OperationResult, Option<SecretBase64>, Option<Bytes64>) -> T,
 ) -> HandlerResult {
     let (size, secret) = (size_of(&result), result.secret.take());
     let (plain, sealed) = match secret.as_ref().map(render_secret) {
@@ -204,29 +206,31 @@ pub(crate) fn with_secret<T: Serialize>(
     Reply::secret(&render(result, plain, sealed), size)
 }
 
-fn size_of(result: &Used) -> usize {
+fn size_of(result: &OperationResult) -> usize {
     let secret = result.secret.as_ref().map_or(0, length);
     json_size(secret + result.bytes.len() + result.public_key.len(), result.key.len())
 }
 
 /// Copies a secret into its JSON type, which is also zeroized on drop.
-fn render_secret(secret: &Secret) -> PlaintextOrSealed {
+fn render_secret(secret: &SecretOutput) -> PlaintextOrSealed {
     match secret {
-        Secret::Plain(secret) => {
+        SecretOutput::Plain(secret) => {
             PlaintextOrSealed::Plaintext(secret.expose(|bytes| SecretBase64::from(bytes.to_vec())))
         }
-        Secret::Sealed(sealed) => PlaintextOrSealed::Sealed(Bytes64(sealed.clone())),
+        SecretOutput::Sealed(sealed) => PlaintextOrSealed::Sealed(Bytes64(sealed.clone())),
     }
 }
 
-fn length(secret: &Secret) -> usize {
+fn length(secret: &SecretOutput) -> usize {
     match secret {
-        Secret::Plain(secret) => secret.len(),
-        Secret::Sealed(sealed) => sealed.len(),
+        SecretOutput::Plain(secret) => secret.len(),
+        SecretOutput::Sealed(sealed) => sealed.len(),
     }
 }
 
-fn encrypted(Used { bytes, key, version, is_compromised, .. }: Used) -> Ciphertext {
+fn encrypted(
+    OperationResult { bytes, key, version, is_compromised, .. }: OperationResult,
+) -> Ciphertext {
     Ciphertext { ciphertext: bytes.into(), key, version: version.0, compromised: is_compromised }
 }
 
@@ -255,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_over_a_limit_is_named_with_both_numbers() {
+    fn a_size_error_states_the_size_and_the_limit() {
         assert!(limit("", "aad", 4, 4).is_ok());
         let invalid = limit("batch[1].", "aad", 5, 4).unwrap_err();
         assert_eq!(detail(invalid), "`batch[1].aad` has 5 bytes, at most 4 are allowed");

@@ -1,6 +1,6 @@
 //! The routes that change the state of a key or of one of its versions.
 
-use gateway::{Dispatcher, Report, Services, requests};
+use gateway::{CompromiseReport, Dispatcher, Services, requests};
 
 use crate::handlers::keys::{manage, versions};
 use crate::parse::request::RestRequest;
@@ -68,9 +68,9 @@ pub(crate) async fn accept_exposure(
     manage::changed(dispatcher.dispatch(&call.request, &request).await)
 }
 
-fn report(call: &RestRequest) -> Result<Report, ApiError> {
+fn report(call: &RestRequest) -> Result<CompromiseReport, ApiError> {
     let wire::CompromiseRequest { reason, occurred_at } = call.json()?;
-    Ok(Report { reason, occurred_at: occurred_at.map(render::date) })
+    Ok(CompromiseReport { reason, occurred_at: occurred_at.map(render::date) })
 }
 
 pub(crate) async fn schedule_key_destruction(

@@ -5,10 +5,10 @@ use std::str::FromStr;
 
 use axum::http::StatusCode;
 use gateway::requests::{CreateKey, ListKeys, RotateKey, SetPrimary, ShowKey, UpdateKey};
-use gateway::{Dispatcher, KeyFilter, NewKey, SeenKey, Services};
-use model::{KeyPatch, LifePatch, Traits};
+use gateway::{Dispatcher, KeyDetails, KeyFilter, NewKey, Services};
+use model::{KeyPatch, KeyTraits, LifecyclePatch};
 use model_types::{Export, Label, LabelError, UnknownWord, Version};
-use pipeline::Changed;
+use pipeline::ChangeResponse;
 use wire::{Patch, RotationPatch};
 
 use crate::parse::pagination;
@@ -21,7 +21,7 @@ use crate::routes::route::Parameter;
 
 const STATE: Parameter = Parameter {
     name: "state",
-    words: &[
+    values: &[
         "enabled",
         "disabled",
         "destruction_scheduled",
@@ -32,18 +32,21 @@ const STATE: Parameter = Parameter {
         "deactivated",
         "compromised",
     ],
-    describe: "only keys in this state",
+    description: "only keys in this state",
 };
 const ALGORITHM: Parameter =
-    Parameter { name: "algorithm", words: &[], describe: "only keys of this algorithm" };
-const LABEL: Parameter =
-    Parameter { name: "label", words: &[], describe: "only keys with this label, as `name:value`" };
+    Parameter { name: "algorithm", values: &[], description: "only keys of this algorithm" };
+const LABEL: Parameter = Parameter {
+    name: "label",
+    values: &[],
+    description: "only keys with this label, as `name:value`",
+};
 const OWNER: Parameter =
-    Parameter { name: "owner", words: &[], describe: "only keys that this principal created" };
+    Parameter { name: "owner", values: &[], description: "only keys that this principal created" };
 const ORDER: Parameter = Parameter {
     name: "order_by",
-    words: &["name", "created", "last_used", "next_rotation"],
-    describe: "The sort order; the default is `name`. The other orders start with the oldest key, the \
+    values: &["name", "created", "last_used", "next_rotation"],
+    description: "The sort order; the default is `name`. The other orders start with the oldest key, the \
          most recently used, or the next to rotate",
 };
 pub(crate) const LIST: &[Parameter] =
@@ -75,13 +78,13 @@ fn new_key(body: wire::CreateKey) -> Result<NewKey, ApiError> {
         description: body.description.unwrap_or_default(),
         labels: labels(body.labels.unwrap_or_default())?,
         rotation_period: rotation.map(|rotation| span(rotation.period)),
-        traits: Traits {
+        traits: KeyTraits {
             export: export.unwrap_or(defaults.traits.export),
             protection: body.protection.unwrap_or(defaults.traits.protection),
             origin: body.origin.unwrap_or(defaults.traits.origin),
         },
         deletion_protection: body.deletion_protection.unwrap_or(defaults.deletion_protection),
-        life: LifePatch {
+        life: LifecyclePatch {
             activate_at: body.activate_at.map(date).into(),
             deactivate_at: body.deactivate_at.map(date).into(),
             expires_at: body.expires_at.map(date).into(),
@@ -90,7 +93,7 @@ fn new_key(body: wire::CreateKey) -> Result<NewKey, ApiError> {
             uses_max: limits.uses.into(),
             bytes_max: limits.bytes.into(),
             destruction_unused_for: body.destruction_unused_for.map(span).into(),
-            ..LifePatch::default()
+            ..LifecyclePatch::default()
         },
     })
 }
@@ -109,7 +112,7 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     };
     let page = pagination::page(&call)?;
     let seen = dispatcher.dispatch(&call.request, &ListKeys { filter, page }).await?;
-    Reply::seen(seen, |(keys, last)| {
+    Reply::from_read(seen, |(keys, last)| {
         let keys = keys.into_iter().map(render::key).collect();
         Reply::json(&wire::Keys { keys, next_page_token: pagination::token(last) })
     })
@@ -125,7 +128,7 @@ fn word<T: FromStr<Err = UnknownWord>>(
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    Reply::seen(dispatcher.dispatch(&call.request, &ShowKey { name }).await?, to_response)
+    Reply::from_read(dispatcher.dispatch(&call.request, &ShowKey { name }).await?, to_response)
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -153,23 +156,25 @@ pub(crate) async fn set_primary(
     changed(dispatcher.dispatch(&call.request, &SetPrimary { name, version }).await)
 }
 
-pub(crate) fn changed(outcome: Result<Changed<SeenKey>, gateway::GatewayError>) -> HandlerResult {
-    Reply::changed(outcome?, to_response)
+pub(crate) fn changed(
+    outcome: Result<ChangeResponse<KeyDetails>, gateway::GatewayError>,
+) -> HandlerResult {
+    Reply::from_change(outcome?, to_response)
 }
 
-fn to_response(seen: SeenKey) -> HandlerResult {
+fn to_response(seen: KeyDetails) -> HandlerResult {
     let revision = seen.key.revision.0;
-    Ok(Reply::json(&render::key(seen))?.at(revision))
+    Ok(Reply::json(&render::key(seen))?.with_revision(revision))
 }
 
-fn life_patch(body: &wire::UpdateKey) -> LifePatch {
+fn life_patch(body: &wire::UpdateKey) -> LifecyclePatch {
     let rotation = body.rotation.value().cloned().unwrap_or_default();
     let limits = match &body.limits {
         Patch::Keep => wire::LimitsPatch::default(),
         Patch::Clear => wire::LimitsPatch { uses: Patch::Clear, bytes: Patch::Clear },
         Patch::Set(limits) => limits.clone(),
     };
-    LifePatch {
+    LifecyclePatch {
         activate_at: edit(&body.activate_at, date),
         deactivate_at: edit(&body.deactivate_at, date),
         expires_at: edit(&body.expires_at, date),

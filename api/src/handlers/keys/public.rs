@@ -19,8 +19,8 @@ use crate::routes::route::Parameter;
 
 pub(crate) const VERSION: Parameter = Parameter {
     name: "version",
-    words: &[],
-    describe: "The key version; the default is the primary version",
+    values: &[],
+    description: "The key version; the default is the primary version",
 };
 
 /// How long clients may cache the JWKS.
@@ -36,15 +36,18 @@ pub(crate) async fn public_key(
             .ok_or_else(|| ApiError::malformed("`version` must be a positive integer"))
     });
     let (name, version) = (call.key_name()?, version.transpose()?.map(Version));
-    Reply::seen(dispatcher.dispatch(&call.request, &ShowPublicKey { name, version }).await?, |it| {
-        Reply::json(&wire::PublicKey {
-            version: it.version.0,
-            algorithm: it.algorithm.into(),
-            pem: PublicKey::new(it.algorithm, it.raw.clone()).pem(),
-            jwk: jwk::render(&it),
-            raw: it.raw.into(),
-        })
-    })
+    Reply::from_read(
+        dispatcher.dispatch(&call.request, &ShowPublicKey { name, version }).await?,
+        |it| {
+            Reply::json(&wire::PublicKey {
+                version: it.version.0,
+                algorithm: it.algorithm.into(),
+                pem: PublicKey::new(it.algorithm, it.raw.clone()).pem(),
+                jwk: jwk::render(&it),
+                raw: it.raw.into(),
+            })
+        },
+    )
 }
 
 pub(crate) async fn jwks(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -71,7 +74,7 @@ pub(crate) async fn certificate(
         (None, Some(pem)) => {
             let stored =
                 dispatcher.dispatch(&call.request, &StoreCertificate { name, pem }).await?;
-            Reply::changed(stored, |chain| Reply::json(&to_response(chain)))
+            Reply::from_change(stored, |chain| Reply::json(&to_response(chain)))
         }
         (Some(wire::SelfSigned { subject, san, ttl, ca }), None) => {
             let item = CertificateItem {
@@ -80,10 +83,11 @@ pub(crate) async fn certificate(
                 is_ca: ca,
             };
             let result = dispatcher.dispatch(&call.request, &SignCertificate { name, item }).await;
-            let result = result.map_err(|it| ApiError::from(it).of(Action::SignCertificate))?;
+            let result =
+                result.map_err(|it| ApiError::from(it).for_action(Action::SignCertificate))?;
             let chain = Chain::parse_pem(&String::from_utf8_lossy(&result.bytes));
             let chain = chain.map_err(|error| ApiError::internal(error.to_string()))?;
-            Reply::json(&to_response(StoredChain::of(result.version, &chain)))
+            Reply::json(&to_response(StoredChain::new(result.version, &chain)))
         }
         (None, None) | (Some(_), Some(_)) => {
             Err(ApiError::malformed("expected one of `self_signed` and `pem`"))
@@ -96,7 +100,7 @@ pub(crate) async fn certificates(
     call: RestRequest,
 ) -> HandlerResult {
     let (name, page) = (call.key_name()?, pagination::page(&call)?);
-    Reply::seen(
+    Reply::from_read(
         dispatcher.dispatch(&call.request, &ListCertificates { name, page }).await?,
         |(chains, last)| {
             let certificates = chains.into_iter().map(to_response).collect();

@@ -3,7 +3,9 @@
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use gateway::requests::{Hash, Mac, Sign, Verify, VerifyMac};
-use gateway::{Dispatcher, MacItem, Services, SignItem, Signable, Used, VerifyItem, VerifyMacItem};
+use gateway::{
+    Dispatcher, MacItem, OperationResult, Services, SignItem, Signable, VerifyItem, VerifyMacItem,
+};
 use model_types::{Encoding, HashAlgorithm, Version};
 use wire::PLAINTEXT_MAX;
 
@@ -21,7 +23,7 @@ pub(crate) async fn sign(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     let results = dispatcher.dispatch(&call.request, &request).await?;
     let results =
         results.into_iter().zip(&request.items).map(|(result, item)| Ok((result?, item.encoding)));
-    let signature = |(result, encoding): (Used, _)| wire::Signature {
+    let signature = |(result, encoding): (OperationResult, _)| wire::Signature {
         signature: alphabet(encoding).encode(result.bytes),
         key: result.key,
         version: result.version.0,
@@ -78,7 +80,9 @@ fn alphabet(encoding: Option<Encoding>) -> &'static impl Engine {
     if encoding == Some(Encoding::Jws) { &URL_SAFE_NO_PAD } else { &STANDARD }
 }
 
-fn verified(Used { is_invalid, is_compromised, key, version, .. }: Used) -> wire::Verified {
+fn verified(
+    OperationResult { is_invalid, is_compromised, key, version, .. }: OperationResult,
+) -> wire::Verified {
     let valid = !is_invalid;
     wire::Verified { valid, key, version: valid.then_some(version.0), compromised: is_compromised }
 }
@@ -89,8 +93,11 @@ pub(crate) async fn mac(dispatcher: Dispatcher<Services>, call: RestRequest) -> 
         limit(at, "message", item.message.0.len(), PLAINTEXT_MAX)?;
         Ok(MacItem { message: item.message.0, version: item.version.map(Version) })
     })?;
-    let mac =
-        |Used { bytes, key, version, .. }| wire::Mac { mac: bytes.into(), key, version: version.0 };
+    let mac = |OperationResult { bytes, key, version, .. }| wire::Mac {
+        mac: bytes.into(),
+        key,
+        version: version.0,
+    };
     form.json(dispatcher.dispatch(&call.request, &Mac { name, items }).await?, mac, &call)
 }
 

@@ -5,7 +5,9 @@ use gateway::requests::{
     BackUpKey, ExportKey, ImportKey, MakeImportParameters, RestoreKey, ShowBackupRecipient, Unwrap,
     Wrap,
 };
-use gateway::{Dispatcher, ExportItem, ImportItem, Services, UnwrapItem, Used, WrapItem};
+use gateway::{
+    Dispatcher, ExportItem, ImportItem, OperationResult, Services, UnwrapItem, WrapItem,
+};
 use model_types::{Action, KeyId, Scheme, Version};
 
 use crate::handlers::keys::encryption::{recipient, with_secret};
@@ -39,7 +41,7 @@ pub(crate) async fn wrap(dispatcher: Dispatcher<Services>, call: RestRequest) ->
             dispatcher
                 .dispatch(&call.request, &request)
                 .await
-                .map_err(|it| ApiError::from(it).of(Action::ExportKey))?
+                .map_err(|it| ApiError::from(it).for_action(Action::ExportKey))?
         }
         (None, None) | (Some(_), Some(_)) => {
             return Err(ApiError::malformed("expected one of `key_material` and `key`"));
@@ -79,7 +81,7 @@ pub(crate) async fn export(dispatcher: Dispatcher<Services>, call: RestRequest) 
     )
 }
 
-fn material(result: Used) -> HandlerResult {
+fn material(result: OperationResult) -> HandlerResult {
     with_secret(result, |result, key_material, sealed| wire::KeyMaterial {
         key_material,
         sealed,
@@ -95,7 +97,7 @@ pub(crate) async fn import_parameters(
 ) -> HandlerResult {
     let (name, body) = (call.key_name()?, call.json_or_default::<wire::ImportParametersRequest>()?);
     let request = MakeImportParameters { name, scheme: body.scheme.unwrap_or(Scheme::HpkeX25519) };
-    Reply::changed(dispatcher.dispatch(&call.request, &request).await?, |it| {
+    Reply::from_change(dispatcher.dispatch(&call.request, &request).await?, |it| {
         Reply::json(&wire::ImportParameters {
             import_id: it.id.to_string(),
             scheme: it.scheme.into(),
@@ -138,5 +140,5 @@ pub(crate) async fn backup_recipient(
     call: RestRequest,
 ) -> HandlerResult {
     let seen = dispatcher.dispatch(&call.request, &ShowBackupRecipient {}).await?;
-    Reply::seen(seen, |key| Reply::json(&wire::BackupRecipient { recipient: key.into() }))
+    Reply::from_read(seen, |key| Reply::json(&wire::BackupRecipient { recipient: key.into() }))
 }

@@ -1,8 +1,8 @@
 //! `/v1/keys/{name}/versions`: the versions of a key.
 
 use gateway::requests::ListVersions;
-use gateway::{Dispatcher, SeenVersion, Services};
-use pipeline::Changed;
+use gateway::{Dispatcher, Services, VersionDetails};
+use pipeline::ChangeResponse;
 
 use crate::parse::pagination;
 use crate::parse::request::RestRequest;
@@ -14,16 +14,16 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     let page = pagination::page(&call)?;
     let name = call.key_name()?;
     let seen = dispatcher.dispatch(&call.request, &ListVersions { name, page }).await?;
-    Reply::seen(seen, |(versions, last)| {
+    Reply::from_read(seen, |(versions, last)| {
         let versions = versions.iter().map(render::version).collect();
         Reply::json(&wire::Versions { versions, next_page_token: pagination::token(last) })
     })
 }
 
 pub(crate) fn changed(
-    outcome: Result<Changed<SeenVersion>, gateway::GatewayError>,
+    outcome: Result<ChangeResponse<VersionDetails>, gateway::GatewayError>,
 ) -> HandlerResult {
-    Reply::changed(outcome?, |seen| {
-        Ok(Reply::json(&render::version(&seen))?.at(seen.version.revision.0))
+    Reply::from_change(outcome?, |seen| {
+        Ok(Reply::json(&render::version(&seen))?.with_revision(seen.version.revision.0))
     })
 }

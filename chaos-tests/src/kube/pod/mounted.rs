@@ -8,12 +8,12 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::super::template::{PodSpec, Source};
-use super::super::volumes::{self, Files, Missing, PodFields};
+use super::super::volumes::{self, Files, MountError, PodFields};
 use super::super::world::{World, lock};
 use crate::machine::quoted_path;
 
 /// The interval at which the kubelet looks for changed objects. A real one takes up to a minute.
-pub(super) const LOOK: Duration = Duration::from_secs(2);
+pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(super) struct Volumes<'a> {
     pod: &'a str,
@@ -49,8 +49,8 @@ impl<'a> Volumes<'a> {
         }
         // Like the kubelet, retry mounting until every required `ConfigMap` and Secret exists.
         while let Err(why) = volumes.try_refresh(world) {
-            world.note(pod, &why.to_string());
-            sleep(LOOK).await;
+            world.log_event(pod, &why.to_string());
+            sleep(REFRESH_INTERVAL).await;
         }
         volumes
     }
@@ -58,11 +58,11 @@ impl<'a> Volumes<'a> {
     /// Updates the mounted files. If their `ConfigMap` or Secret was deleted, the old files remain.
     pub(super) fn refresh(&mut self, world: &World) {
         if let Err(why) = self.try_refresh(world) {
-            world.note(self.pod, &why.to_string());
+            world.log_event(self.pod, &why.to_string());
         }
     }
 
-    fn try_refresh(&mut self, world: &World) -> Result<(), Missing> {
+    fn try_refresh(&mut self, world: &World) -> Result<(), MountError> {
         for volume in &self.spec.volumes {
             let files = volumes::content(&volume.source, &lock(&world.objects), self.fields)?;
             let Some(files) = files.filter(|files| self.written.get(&volume.name) != Some(files))

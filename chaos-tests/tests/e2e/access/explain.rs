@@ -5,7 +5,7 @@ use chaos_tests::issuer::Signer;
 use serde_json::{Value, json};
 use wire::Minting;
 
-use crate::e2e::support::callers::{CLUSTER, Person, each, one_node, statement, text};
+use crate::e2e::support::callers::{CLUSTER, TestCaller, field_values, one_node, statement, text};
 
 const ANN: &str = "user:corp/ann";
 const BOB: &str = "user:corp/bob";
@@ -13,52 +13,56 @@ const STAFF: &str = "group:corp/staff";
 
 /// Test fixture: the staff group, which includes Ann, has the user role in namespace `a`. Bob may
 /// encrypt there only with MFA.
-struct Office {
-    root: Person,
-    auditor: Person,
-    ann: Person,
-    bob: Person,
+struct Fixture {
+    root: TestCaller,
+    auditor: TestCaller,
+    ann: TestCaller,
+    bob: TestCaller,
     binding: String,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decisions_are_explained_to_auditors_and_not_to_callers() {
     let cluster = one_node(Minting::Within).await;
-    let (root, signer) = (Person::first(&cluster), Signer::es256("https://corp.test"));
-    root.trust("corp", &signer.issuer()).await.ok();
+    let (root, signer) = (TestCaller::root(&cluster), Signer::es256("https://corp.test"));
+    root.put_issuer("corp", &signer.issuer()).await.ok();
     root.namespace("a").await;
     root.namespace("b").await;
     let binding = text(&root.bind("a", STAFF, "user").await.ok()["id"]).to_owned();
-    root.put("a", "careful", &statement("permit", BOB, "encrypt", "when { context.mfa }"))
+    root.put_policy("a", "careful", &statement("permit", BOB, "encrypt", "when { context.mfa }"))
         .await
         .ok();
-    let office = Office {
+    let office = Fixture {
         auditor: root.token("a", &["auditor"]).await,
-        ann: root.bearing(&signer.jwt_with("ann", &json!({"groups": ["staff"]})), ANN),
-        bob: root.bearing(&signer.jwt_with("bob", &json!({"amr": ["mfa"]})), BOB),
+        ann: root.with_bearer(&signer.jwt_with("ann", &json!({"groups": ["staff"]})), ANN),
+        bob: root.with_bearer(&signer.jwt_with("bob", &json!({"amr": ["mfa"]})), BOB),
         root,
         binding,
     };
     office.drafts_are_tried_on_recorded_calls().await;
     office.permits_are_explained().await;
-    office.those_who_can_are_listed().await;
+    office.who_can_lists_permitted_subjects().await;
     office.a_denial_names_its_policies_in_the_log_alone().await;
 }
 
-impl Office {
-    async fn ask(&self, path: &str, body: Value) -> Value {
-        self.auditor.ask(&format!("POST /v1/namespaces/a/{path}"), body).await.ok()
+impl Fixture {
+    async fn post(&self, path: &str, body: Value) -> Value {
+        self.auditor.send(&format!("POST /v1/namespaces/a/{path}"), body).await.ok()
     }
 
     async fn drafts_are_tried_on_recorded_calls(&self) {
         let mut leaves = Vec::new();
         for who in [&self.ann, &self.ann, &self.bob] {
-            leaves.push(who.encrypt("a", "k").await.is("ok").leaf());
+            leaves.push(who.encrypt("a", "k").await.assert_code("ok").leaf());
         }
         leaves.push(
-            self.bob.call("POST /v1/namespaces/a/keys/k/rotate").await.is("forbidden").leaf(),
+            self.bob
+                .call("POST /v1/namespaces/a/keys/k/rotate")
+                .await
+                .assert_code("forbidden")
+                .leaf(),
         );
-        self.ann.encrypt("b", "k").await.is("forbidden");
+        self.ann.encrypt("b", "k").await.assert_code("forbidden");
         let draft = |text: String| json!({"put": [{"id": "draft", "text": text}]});
         for (draft, changed, after) in [
             (json!({}), &leaves[..0], ""),
@@ -68,7 +72,7 @@ impl Office {
             // Ann's denied call was in namespace `b`, so a draft policy in `a` does not change it.
             (draft(statement("permit", ANN, "encrypt", "")), &leaves[..0], ""),
         ] {
-            let tried = self.ask("policies/test", draft.clone()).await;
+            let tried = self.post("policies/test", draft.clone()).await;
             let examples = tried["examples"].as_array().unwrap().iter();
             let mut positions: Vec<_> =
                 examples.map(|it| it["position"].as_u64().unwrap()).collect();
@@ -78,20 +82,26 @@ impl Office {
                 (changed, &json!(changed.len())),
                 "{draft}: {tried}"
             );
-            assert!(each(&tried["examples"], "after").iter().all(|it| *it == after), "{tried}");
+            assert!(
+                field_values(&tried["examples"], "after").iter().all(|it| *it == after),
+                "{tried}"
+            );
             assert!(tried["decided"].as_u64() >= Some(4) && tried["undecidable"] == 0, "{tried}");
         }
         // Audit records omit the AAD, so a draft policy that depends on it is reported as
         // undecidable.
         let blind =
             statement("forbid", ANN, "encrypt", r#"when { context.aad_pairs.contains("a=b") }"#);
-        let tried = self.ask("policies/test", draft(blind)).await;
+        let tried = self.post("policies/test", draft(blind)).await;
         assert_eq!((&tried["undecidable"], &tried["changed"]), (&json!(2), &json!(0)), "{tried}");
 
         let broken = draft("permit(".into());
-        self.auditor.ask("POST /v1/namespaces/a/policies/test", broken).await.is("invalid_policy");
+        self.auditor
+            .send("POST /v1/namespaces/a/policies/test", broken)
+            .await
+            .assert_code("invalid_policy");
         let kept = self.auditor.call("GET /v1/namespaces/a/policies").await.ok();
-        assert_eq!(each(&kept["policies"], "id"), ["careful"]);
+        assert_eq!(field_values(&kept["policies"], "id"), ["careful"]);
         self.ann.encrypt("a", "k").await.ok();
     }
 
@@ -106,25 +116,28 @@ impl Office {
             (json!({}), "deny", vec![]),
         ] {
             (call["action"], call["key"]) = ("encrypt".into(), "k".into());
-            let told = self.ask("explain", call.clone()).await;
+            let told = self.post("explain", call.clone()).await;
             assert_eq!(
-                (text(&told["decision"]), each(&told["by"], "id")),
+                (text(&told["decision"]), field_values(&told["by"], "id")),
                 (decision, by),
                 "{call}: {told}"
             );
             assert_eq!(told["missing_context"], json!([]), "{call}");
         }
         let open =
-            self.ask("explain", json!({"principal": BOB, "action": "encrypt", "key": "k"})).await;
+            self.post("explain", json!({"principal": BOB, "action": "encrypt", "key": "k"})).await;
         assert_eq!(open["missing_context"], json!(["mfa"]));
         let unknown = json!({"action": "encrpt", "key": "k"});
-        self.auditor.ask("POST /v1/namespaces/a/explain", unknown).await.is("invalid_argument");
+        self.auditor
+            .send("POST /v1/namespaces/a/explain", unknown)
+            .await
+            .assert_code("invalid_argument");
     }
 
-    async fn those_who_can_are_listed(&self) {
+    async fn who_can_lists_permitted_subjects(&self) {
         let can = async |mut call: Value| {
             (call["action"], call["key"]) = ("encrypt".into(), "k".into());
-            let told = self.ask("who-can", call).await;
+            let told = self.post("who-can", call).await;
             let subjects = told["subjects"].as_array().unwrap().iter();
             let line = |it: &Value| {
                 let condition = if it["conditional"] == true { ", if" } else { "" };
@@ -143,7 +156,7 @@ impl Office {
             can(json!({"seen": true})).await,
             [staff, root, &format!("{ANN} by {STAFF}"), bob]
         );
-        self.root.put("a", "not-bob", &statement("forbid", BOB, "use_keys", "")).await.ok();
+        self.root.put_policy("a", "not-bob", &statement("forbid", BOB, "use_keys", "")).await.ok();
         // Access for the staff group is now conditional: Bob is forbidden, and only the identity
         // provider knows whether he is a member.
         assert_eq!(can(json!({})).await, [&format!("{staff}, if"), root]);
@@ -152,21 +165,25 @@ impl Office {
     async fn a_denial_names_its_policies_in_the_log_alone(&self) {
         let Self { root, ann, auditor, .. } = self;
         let unpermitted = auditor.encrypt("a", "k").await;
-        assert_eq!(root.leaf_of(unpermitted.is("forbidden")).await.policies, [""; 0]);
+        assert_eq!(root.audit_record(unpermitted.assert_code("forbidden")).await.policies, [""; 0]);
         for (scope, id) in [(CLUSTER, "wide-stop"), ("a", "own-stop"), ("a/keys/k", "near-stop")] {
-            root.put(scope, id, &statement("forbid", ANN, "encrypt", "")).await.ok();
+            root.put_policy(scope, id, &statement("forbid", ANN, "encrypt", "")).await.ok();
         }
         let denied = ann.encrypt("a", "k").await;
-        assert_eq!(denied.is("forbidden").told(), unpermitted.told(), "a forbid shows");
-        let mut leaf = root.leaf_of(&denied).await;
+        assert_eq!(
+            denied.assert_code("forbidden").normalized(),
+            unpermitted.normalized(),
+            "a forbid shows"
+        );
+        let mut leaf = root.audit_record(&denied).await;
         leaf.policies.sort();
         assert_eq!(leaf.policies, ["cluster/wide-stop", "key/near-stop", "own-stop"]);
         assert_eq!((&*leaf.outcome, &*leaf.principal, &*leaf.source), ("denied", ANN, "127.0.0.1"));
         assert_eq!(denied.body["request_id"], leaf.request_id);
 
         let call = json!({"principal": ANN, "action": "encrypt", "key": "k"});
-        ann.ask("POST /v1/namespaces/a/explain", call.clone()).await.is("forbidden");
-        let told = self.ask("explain", call).await;
+        ann.send("POST /v1/namespaces/a/explain", call.clone()).await.assert_code("forbidden");
+        let told = self.post("explain", call).await;
         assert_eq!((text(&told["decision"]), &told["by"]), ("deny", &told["forbids"]));
         let forbids = told["forbids"].as_array().unwrap().iter();
         let mut forbids: Vec<_> =

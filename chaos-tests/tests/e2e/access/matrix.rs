@@ -11,9 +11,9 @@ use futures_util::future::join_all;
 use serde_json::Value;
 use wire::Minting;
 
-use self::lines::{Line, Needs, Place};
-use self::world::{Tenant, World};
-use crate::e2e::support::callers::{Answer, Person, ROLES, one_node, request, text};
+use self::lines::{GrantScope, Line, Requirement};
+use self::world::{MatrixFixture, Tenant};
+use crate::e2e::support::callers::{ROLES, TestCaller, TestResponse, one_node, request, text};
 use crate::e2e::support::figure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -27,7 +27,7 @@ async fn every_operation_answers_every_caller_as_the_matrix_says() {
     let apart: Vec<_> = served.symmetric_difference(&listed).collect();
     assert!(apart.is_empty(), "served without a line, or a line of nothing served: {apart:?}");
 
-    let (world, mut tally) = (World::make(&cluster).await, Tally::default());
+    let (world, mut tally) = (MatrixFixture::make(&cluster).await, Tally::default());
     let mut documented = BTreeSet::new();
     // Test key policy operations last. Once any key has a policy, `/v1/decrypt` can no longer deny
     // a caller before it knows the key.
@@ -37,7 +37,7 @@ async fn every_operation_answers_every_caller_as_the_matrix_says() {
         if Some(number) == first_at_key {
             world.give_keys_policies().await;
         }
-        if let Needs::Rights(rights) = &line.needs {
+        if let Requirement::Rights(rights) = &line.needs {
             world.permit_only(rights).await;
         }
         for operation in operations.iter().filter(|it| it.line() == line.operation) {
@@ -48,7 +48,7 @@ async fn every_operation_answers_every_caller_as_the_matrix_says() {
             let tenants =
                 if operation.path.contains("{ns}") { &named[..] } else { &[&world.default] };
             for tenant in tenants {
-                Row { world: &world, tenant, line, operation }.judge(&mut tally).await;
+                Row { world: &world, tenant, line, operation }.check(&mut tally).await;
             }
         }
     }
@@ -99,9 +99,9 @@ impl<'a> Operation<'a> {
             ways.filter_map(|way| way["bearer"].as_array()).flatten().map(text).collect();
         let is_open = self.described.get("security").is_none();
         let is_true = match line.needs {
-            Needs::Nothing => is_open,
-            Needs::Credential => !is_open && named.is_empty(),
-            Needs::Rights(_) => !is_open && named == line.roles().into_iter().collect(),
+            Requirement::Nothing => is_open,
+            Requirement::Credential => !is_open && named.is_empty(),
+            Requirement::Rights(_) => !is_open && named == line.roles().into_iter().collect(),
         };
         let security = &self.described["security"];
         (!is_true).then(|| format!("{}: the document says {security}", self.id))
@@ -110,7 +110,7 @@ impl<'a> Operation<'a> {
 
 /// The authorization test for one API operation in one namespace.
 struct Row<'a> {
-    world: &'a World,
+    world: &'a MatrixFixture,
     tenant: &'a Tenant,
     line: &'a Line,
     operation: &'a Operation<'a>,
@@ -125,19 +125,19 @@ struct Case<'a> {
 }
 
 #[derive(Clone, Copy)]
-enum Standing {
-    Stranger,
+enum CallerKind {
+    Unauthenticated,
     WithoutRights,
-    Holds(usize, Place),
+    Holds(usize, GrantScope),
 }
 
 impl Row<'_> {
-    async fn judge(&self, tally: &mut Tally) {
+    async fn check(&self, tally: &mut Tally) {
         let (cases, body) = (self.cases(), self.body());
         let asked = self.callers().into_iter().map(async |(who, person, standing)| {
             let mut answers = Vec::new();
             for case in &cases {
-                answers.push(self.ask(person, &case.call, &body).await);
+                answers.push(self.send(person, &case.call, &body).await);
             }
             (who, standing, answers)
         });
@@ -146,19 +146,20 @@ impl Row<'_> {
             let mut refusals = BTreeSet::new();
             for (case, answer) in cases.iter().zip(answers) {
                 let expected = self.expected(case, standing);
-                let word = answer.as_ref().map_or("ok", Answer::word);
+                let word = answer.as_ref().map_or("ok", TestResponse::code);
                 tally.answers += 1;
-                if word != expected || !answer.as_ref().is_none_or(|it| self.advises(it)) {
-                    let (id, detail) = (self.operation.id, answer.as_ref().map(Answer::detail));
+                if word != expected || !answer.as_ref().is_none_or(|it| self.explains_denial(it)) {
+                    let (id, detail) =
+                        (self.operation.id, answer.as_ref().map(TestResponse::detail));
                     let call = &case.call;
                     tally
                         .faults
                         .push(format!("{id}, {call}, {who}: {word} {detail:?}, not {expected}"));
                 } else if let (Some(answer), "forbidden" | "unauthenticated") = (&answer, word) {
                     tally.alike += usize::from(case.absent.is_some());
-                    refusals.insert(answer.told());
+                    refusals.insert(answer.normalized());
                     if word == "unauthenticated" && who != "no credential" {
-                        unknown.insert(answer.told());
+                        unknown.insert(answer.normalized());
                     }
                 }
             }
@@ -173,17 +174,21 @@ impl Row<'_> {
         }
     }
 
-    fn expected<'a>(&self, case: &Case<'a>, standing: Standing) -> &'a str {
+    fn expected<'a>(&self, case: &Case<'a>, standing: CallerKind) -> &'a str {
         let is_there = case.absent != Some("ns");
         let may = match (&self.line.needs, standing) {
-            (Needs::Credential | Needs::Rights(_), Standing::Stranger) => return "unauthenticated",
-            (Needs::Nothing | Needs::Credential, _) => true,
-            (Needs::Rights(_), Standing::WithoutRights) => false,
-            // A caller's namespace role does not apply in a nonexistent namespace.
-            (Needs::Rights(_), Standing::Holds(column, Place::Own)) if !is_there => {
-                self.line.permits(column, Place::Other)
+            (Requirement::Credential | Requirement::Rights(_), CallerKind::Unauthenticated) => {
+                return "unauthenticated";
             }
-            (Needs::Rights(_), Standing::Holds(column, place)) => self.line.permits(column, place),
+            (Requirement::Nothing | Requirement::Credential, _) => true,
+            (Requirement::Rights(_), CallerKind::WithoutRights) => false,
+            // A caller's namespace role does not apply in a nonexistent namespace.
+            (Requirement::Rights(_), CallerKind::Holds(column, GrantScope::Own)) if !is_there => {
+                self.line.permits(column, GrantScope::Other)
+            }
+            (Requirement::Rights(_), CallerKind::Holds(column, place)) => {
+                self.line.permits(column, place)
+            }
         };
         if !may {
             "forbidden"
@@ -195,8 +200,8 @@ impl Row<'_> {
     }
 
     /// Whether a 403 response names the missing permission and the roles that have it.
-    fn advises(&self, answer: &Answer) -> bool {
-        let (Needs::Rights(rights), "forbidden") = (&self.line.needs, answer.word()) else {
+    fn explains_denial(&self, answer: &TestResponse) -> bool {
+        let (Requirement::Rights(rights), "forbidden") = (&self.line.needs, answer.code()) else {
             return true;
         };
         let words: Vec<_> =
@@ -205,19 +210,27 @@ impl Row<'_> {
         words.contains(&rights[0]) && roles == self.line.roles()
     }
 
-    fn callers(&self) -> Vec<(String, &Person, Standing)> {
-        let World { strangers, without_rights, of_other, of_cluster, .. } = self.world;
-        let mut callers = vec![("no rights".to_owned(), without_rights, Standing::WithoutRights)];
-        callers.extend(strangers.iter().map(|(who, it)| ((*who).into(), it, Standing::Stranger)));
+    fn callers(&self) -> Vec<(String, &TestCaller, CallerKind)> {
+        let MatrixFixture {
+            unauthenticated: strangers,
+            without_rights,
+            other_namespace_callers: of_other,
+            cluster_callers: of_cluster,
+            ..
+        } = self.world;
+        let mut callers = vec![("no rights".to_owned(), without_rights, CallerKind::WithoutRights)];
+        callers.extend(
+            strangers.iter().map(|(who, it)| ((*who).into(), it, CallerKind::Unauthenticated)),
+        );
         let places = [
-            (Place::Own, &self.tenant.holders),
-            (Place::Other, of_other),
-            (Place::Cluster, of_cluster),
+            (GrantScope::Own, &self.tenant.holders),
+            (GrantScope::Other, of_other),
+            (GrantScope::Cluster, of_cluster),
         ];
         for (place, holders) in places {
             for (column, holder) in holders.iter().enumerate() {
                 let who = format!("{} of {place:?}", ROLES.get(column).unwrap_or(&"policy"));
-                callers.push((who, holder, Standing::Holds(column, place)));
+                callers.push((who, holder, CallerKind::Holds(column, place)));
             }
         }
         callers
@@ -242,8 +255,8 @@ impl Row<'_> {
             if is_twins && self.tenant.name == "frozen" {
                 continue;
             }
-            let is_last =
-                (!is_twins || self.line.needs == Needs::Nothing) && names.last() == Some(name);
+            let is_last = (!is_twins || self.line.needs == Requirement::Nothing)
+                && names.last() == Some(name);
             let answer = if is_last { self.line.absent } else { "not_found" };
             cases.push(Case { call: self.call(&names, Some(name)), absent: Some(name), answer });
         }
@@ -288,12 +301,12 @@ impl Row<'_> {
 
     /// Sends the request. Returns `None` if it successfully opened an endless stream
     /// (`tail_audit`).
-    async fn ask(&self, person: &Person, call: &str, body: &Value) -> Option<Answer> {
+    async fn send(&self, person: &TestCaller, call: &str, body: &Value) -> Option<TestResponse> {
         if self.line.operation == "tail_audit"
             && person.client.download(request(call, body)).await.is_ok()
         {
             return None;
         }
-        Some(person.ask(call, body.clone()).await)
+        Some(person.send(call, body.clone()).await)
     }
 }

@@ -6,15 +6,15 @@ use wire::Minting;
 
 use crate::e2e::support::audit::eventually;
 use crate::e2e::support::callers::{
-    Answer, CLUSTER, Person, each, one_node, request, statement, text, within,
+    CLUSTER, TestCaller, TestResponse, field_values, one_node, request, scope_path, statement, text,
 };
 
 const TENANT: [&str; 4] = ["officer", "user", "auditor", "admin"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn names_repeat_and_nothing_crosses() {
+async fn namespaces_are_isolated() {
     let cluster = one_node(Minting::Within).await;
-    let root = Person::first(&cluster);
+    let root = TestCaller::root(&cluster);
     let mut tenants = Vec::new();
     for name in ["default", "a", "b"] {
         root.namespace(name).await;
@@ -23,62 +23,75 @@ async fn names_repeat_and_nothing_crosses() {
         let public = json!({"name": "s", "algorithm": "ed25519", "labels": {"jwks": "true"}});
         tenant.key(name, public).await;
         tenant.machine(name, "robot").await;
-        tenant.put(name, "rule", &statement("forbid", &tenant.principal, "mac", "")).await.ok();
+        tenant
+            .put_policy(name, "rule", &statement("forbid", &tenant.principal, "mac", ""))
+            .await
+            .ok();
         tenants.push((name, tenant));
     }
     for (name, tenant) in &tenants {
-        sees_his_own_alone(&root, name, tenant).await;
+        tenant_sees_only_its_own_resources(&root, name, tenant).await;
         for (other, neighbour) in tenants.iter().filter(|(other, _)| other != name) {
-            nothing_passes(&root, (name, tenant), (other, neighbour)).await;
+            nothing_crosses_namespaces(&root, (name, tenant), (other, neighbour)).await;
         }
     }
     let listed = tenants[1].1.call("GET /v1/namespaces").await.ok();
-    assert_eq!(each(&listed["namespaces"], "name"), ["a"]);
+    assert_eq!(field_values(&listed["namespaces"], "name"), ["a"]);
     let listed = root.call("GET /v1/namespaces").await.ok();
-    assert_eq!(each(&listed["namespaces"], "name"), ["a", "b", "default"]);
-    assert_ne!(root.call("GET /v1/namespaces/_system/keys").await.word(), "ok");
+    assert_eq!(field_values(&listed["namespaces"], "name"), ["a", "b", "default"]);
+    assert_ne!(root.call("GET /v1/namespaces/_system/keys").await.code(), "ok");
 
     let plain = json!({"name": "t", "roles": ["officer", "user"]});
-    let plain = root.holding(&root.ask("POST /v1/tokens", plain).await.ok());
+    let plain = root.with_token_from(&root.send("POST /v1/tokens", plain).await.ok());
     plain.encrypt("default", "k").await.ok();
-    plain.encrypt("a", "k").await.is("forbidden");
+    plain.encrypt("a", "k").await.assert_code("forbidden");
 
     // Idempotency keys are scoped to a namespace, so the same request creates a key in each.
-    let once = root.with("idempotency-key", "once");
+    let once = root.with_header("idempotency-key", "once");
     let (first, second) = (json!({"name": "twice"}), json!({"name": "twice"}));
     assert_ne!(once.key("a", first).await["id"], once.key("b", second).await["id"]);
 }
 
-async fn sees_his_own_alone(root: &Person, name: &str, tenant: &Person) {
-    let get = async |path: &str| tenant.call(&format!("GET {}/{path}", within(name))).await.ok();
-    assert_eq!(each(&get("keys").await["keys"], "name"), ["k", &format!("only-{name}"), "s"]);
-    assert_eq!(each(&get("machines").await["machines"], "namespace"), [name]);
+async fn tenant_sees_only_its_own_resources(root: &TestCaller, name: &str, tenant: &TestCaller) {
+    let get =
+        async |path: &str| tenant.call(&format!("GET {}/{path}", scope_path(name))).await.ok();
+    assert_eq!(
+        field_values(&get("keys").await["keys"], "name"),
+        ["k", &format!("only-{name}"), "s"]
+    );
+    assert_eq!(field_values(&get("machines").await["machines"], "namespace"), [name]);
     let scope = format!("namespace:{name}");
-    assert_eq!(each(&get("policies").await["policies"], "scope"), [&scope]);
-    assert_eq!(each(&get("bindings").await["bindings"], "scope"), [&scope; TENANT.len()]);
+    assert_eq!(field_values(&get("policies").await["policies"], "scope"), [&scope]);
+    assert_eq!(field_values(&get("bindings").await["bindings"], "scope"), [&scope; TENANT.len()]);
     let tokens = get("tokens").await;
-    let mut tokens = each(&tokens["tokens"], "id");
+    let mut tokens = field_values(&tokens["tokens"], "id");
     tokens.retain(|id| name != "default" || *id != root.id());
     assert_eq!(tokens, [tenant.id()]);
     let (published, own) = (get("jwks").await, get("keys/s/public-key").await);
-    assert_eq!(each(&published["keys"], "x"), [text(&own["jwk"]["x"])]);
+    assert_eq!(field_values(&published["keys"], "x"), [text(&own["jwk"]["x"])]);
 
-    let used = tenant.encrypt(name, "k").await.is("ok").leaf();
+    let used = tenant.encrypt(name, "k").await.assert_code("ok").leaf();
     let found = get("audit/entries?page_size=1000").await;
     assert!(found["entries"].as_array().unwrap().iter().any(|entry| entry["leaf"] == used));
-    assert!(each(&found["entries"], "namespace").iter().all(|it| *it == name), "{found}");
+    assert!(field_values(&found["entries"], "namespace").iter().all(|it| *it == name), "{found}");
     // Cluster-wide audit records are not visible in any namespace, not even `default`.
-    let hidden =
-        root.bind(CLUSTER, &root.machine(name, "wide").await, "auditor").await.is("ok").leaf();
-    tenant.call(&format!("GET {}/audit/entries/{hidden}", within(name))).await.is("not_found");
+    let hidden = root
+        .bind(CLUSTER, &root.machine(name, "wide").await, "auditor")
+        .await
+        .assert_code("ok")
+        .leaf();
+    tenant
+        .call(&format!("GET {}/audit/entries/{hidden}", scope_path(name)))
+        .await
+        .assert_code("not_found");
 }
 
-async fn nothing_passes(
-    root: &Person,
-    (name, tenant): (&str, &Person),
-    (other, neighbour): (&str, &Person),
+async fn nothing_crosses_namespaces(
+    root: &TestCaller,
+    (name, tenant): (&str, &TestCaller),
+    (other, neighbour): (&str, &TestCaller),
 ) {
-    let here = within(name);
+    let here = scope_path(name);
     let path = format!("GET {here}/audit/tail");
     let mut tail = tenant.client.download(request(&path, &Value::Null)).await.unwrap();
     let theirs = neighbour.encrypt(other, "k").await;
@@ -90,38 +103,43 @@ async fn nothing_passes(
     for line in followed.lines().filter(|line| !line.is_empty()) {
         assert_eq!(serde_json::from_str::<Value>(line).unwrap()["namespace"], name, "{line}");
     }
-    tenant.call(&format!("GET {here}/audit/entries/{}", theirs.leaf())).await.is("not_found");
+    tenant
+        .call(&format!("GET {here}/audit/entries/{}", theirs.leaf()))
+        .await
+        .assert_code("not_found");
 
     // Ciphertexts, keys and tokens do not cross namespaces, even for a caller with access to both.
     let foreign = json!({"ciphertext": theirs.ok()["ciphertext"]});
     for who in [tenant, root] {
         for path in ["keys/k/decrypt", "decrypt", "keys/k/reencrypt"] {
-            who.ask(&format!("POST {here}/{path}"), foreign.clone())
+            who.send(&format!("POST {here}/{path}"), foreign.clone())
                 .await
-                .is("cryptographic_failure");
+                .assert_code("cryptographic_failure");
         }
         let moved =
             json!({"ciphertext": own.ok()["ciphertext"], "to_key": format!("only-{other}")});
-        who.ask(&format!("POST {here}/keys/k/reencrypt"), moved).await.is("not_found");
-        who.call(&format!("DELETE {here}/tokens/{}", neighbour.id())).await.is("not_found");
+        who.send(&format!("POST {here}/keys/k/reencrypt"), moved).await.assert_code("not_found");
+        who.call(&format!("DELETE {here}/tokens/{}", neighbour.id()))
+            .await
+            .assert_code("not_found");
     }
-    let bindings = neighbour.call(&format!("GET {}/bindings", within(other))).await.ok();
-    let binding = each(&bindings["bindings"], "id")[0];
-    tenant.call(&format!("DELETE {here}/bindings/{binding}")).await.is("not_found");
+    let bindings = neighbour.call(&format!("GET {}/bindings", scope_path(other))).await.ok();
+    let binding = field_values(&bindings["bindings"], "id")[0];
+    tenant.call(&format!("DELETE {here}/bindings/{binding}")).await.assert_code("not_found");
 
     // A policy that refers to another namespace could never apply, so it is rejected.
     let reach = format!(
         r#"forbid(principal, action == Action::"encrypt", resource in Namespace::"{other}");"#
     );
-    tenant.put(name, "reach", &reach).await.is("invalid_policy");
+    tenant.put_policy(name, "reach", &reach).await.assert_code("invalid_policy");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_quota_ends_at_its_number() {
+async fn every_quota_is_enforced_exactly() {
     let cluster = one_node(Minting::Within).await;
-    let root = Person::first(&cluster);
+    let root = TestCaller::root(&cluster);
     let quotas = json!({"keys": 3, "versions_per_key": 4, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
-    root.ask("POST /v1/namespaces", json!({"name": "a", "quotas": quotas})).await.ok();
+    root.send("POST /v1/namespaces", json!({"name": "a", "quotas": quotas})).await.ok();
     let mut machines = Vec::new();
     for number in 0..8 {
         machines.push(root.machine("default", &format!("m{number}")).await);
@@ -129,14 +147,14 @@ async fn every_quota_ends_at_its_number() {
     let rule = statement("forbid", &machines[0], "encrypt", "");
     let make = |quota: &str, number: usize| {
         let named = |path| {
-            root.ask(
+            root.send(
                 &format!("POST /v1/namespaces/a/{path}"),
                 json!({"name": format!("n{number}")}),
             )
         };
         match quota {
             "versions_per_key" => root.call("POST /v1/namespaces/a/keys/first/rotate"),
-            "policies" => root.put("a", &format!("n{number}"), &rule),
+            "policies" => root.put_policy("a", &format!("n{number}"), &rule),
             "bindings" => root.bind("a", &machines[number], "user"),
             path => named(path),
         }
@@ -153,11 +171,13 @@ async fn every_quota_ends_at_its_number() {
         // Send the requests concurrently, so that they all pass the initial quota check and race to
         // commit.
         let answers = join_all((0..6).map(|number| make(quota, number))).await;
-        let (made, refused): (Vec<_>, Vec<_>) = answers.iter().partition(|it| it.word() == "ok");
+        let (made, refused): (Vec<_>, Vec<_>) = answers.iter().partition(|it| it.code() == "ok");
         assert_eq!(made.len(), room, "{quota}: {answers:?}");
         for refusal in refused {
-            let (detail, things) =
-                (refusal.is("quota_exceeded").detail(), quota.trim_end_matches("_per_key"));
+            let (detail, things) = (
+                refusal.assert_code("quota_exceeded").detail(),
+                quota.trim_end_matches("_per_key"),
+            );
             assert!(
                 detail.contains(things) && detail.contains(&quotas[quota].to_string()),
                 "{detail}"
@@ -168,24 +188,27 @@ async fn every_quota_ends_at_its_number() {
                 .await
                 .ok();
             make(quota, 6).await.ok();
-            make(quota, 7).await.is("quota_exceeded");
+            make(quota, 7).await.assert_code("quota_exceeded");
         }
     }
     let shown = root.call("GET /v1/namespaces/a").await.ok();
     let full = json!({"keys": 3, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
     assert_eq!((&shown["counts"], &shown["quotas"]), (&full, &quotas));
-    root.put("a", "n6", &rule.replace("encrypt", "decrypt")).await.ok();
+    root.put_policy("a", "n6", &rule.replace("encrypt", "decrypt")).await.ok();
 
     let lifted = json!({"quotas": {"keys": null, "tokens": null}});
-    root.ask("PATCH /v1/namespaces/a", lifted).await.ok();
+    root.send("PATCH /v1/namespaces/a", lifted).await.ok();
     make("keys", 7).await.ok();
     let admin = root.token("a", &["admin"]).await;
-    admin.ask("PATCH /v1/namespaces/a", json!({"quotas": {"machines": 9}})).await.is("forbidden");
-    admin.ask("PATCH /v1/namespaces/a", json!({"labels": {"team": "a"}})).await.ok();
+    admin
+        .send("PATCH /v1/namespaces/a", json!({"quotas": {"machines": 9}}))
+        .await
+        .assert_code("forbidden");
+    admin.send("PATCH /v1/namespaces/a", json!({"labels": {"team": "a"}})).await.ok();
     rates_hold(&root).await;
 }
 
-async fn rates_hold(root: &Person) {
+async fn rates_hold(root: &TestCaller) {
     root.namespace("slow").await;
     root.namespace("free").await;
     let mut leaving = Vec::new();
@@ -193,21 +216,26 @@ async fn rates_hold(root: &Person) {
         leaving.push(root.token("slow", &[]).await);
     }
     let rates = json!({"quotas": {"uses_per_second": 2, "changes_per_second": 2}});
-    root.ask("PATCH /v1/namespaces/slow", rates).await.ok();
+    root.send("PATCH /v1/namespaces/slow", rates).await.ok();
     for namespace in ["slow", "free"] {
         for is_use in [true, false] {
             let ask =
                 |_| if is_use { root.encrypt(namespace, "k") } else { root.mint(namespace, &[]) };
             let began = std::time::Instant::now();
             let answers = join_all((0..40).map(ask)).await;
-            let (served, limited): (Vec<&Answer>, Vec<_>) =
-                answers.iter().partition(|it| it.word() == "ok");
+            let (served, limited): (Vec<&TestResponse>, Vec<_>) =
+                answers.iter().partition(|it| it.code() == "ok");
             let room = 2 * (2 + usize::try_from(began.elapsed().as_secs()).unwrap());
             let expected = if namespace == "slow" { 1..=room } else { 40..=40 };
             assert!(expected.contains(&served.len()), "{namespace}: {} of 40", served.len());
             for answer in limited {
                 assert!(
-                    answer.is("rate_limited").header("retry-after").parse::<u32>().unwrap() >= 1
+                    answer
+                        .assert_code("rate_limited")
+                        .header("retry-after")
+                        .parse::<u32>()
+                        .unwrap()
+                        >= 1
                 );
             }
         }
@@ -215,25 +243,25 @@ async fn rates_hold(root: &Person) {
     for token in leaving {
         root.call(&format!("DELETE /v1/namespaces/slow/tokens/{}", token.id())).await.ok();
     }
-    eventually("there is room again", async || root.encrypt("slow", "k").await.word() == "ok")
+    eventually("there is room again", async || root.encrypt("slow", "k").await.code() == "ok")
         .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tenant_does_not_lock_out_the_clusters_admin() {
     let cluster = one_node(Minting::Within).await;
-    let root = Person::first(&cluster);
+    let root = TestCaller::root(&cluster);
     root.namespace("a").await;
     let (tenant, admin) = (root.token("a", &TENANT).await, root.token(CLUSTER, &["admin"]).await);
     let nothing = "forbid(principal, action, resource);";
 
-    tenant.put("a/keys/k", "lock", nothing).await.ok();
-    tenant.encrypt("a", "k").await.is("forbidden");
+    tenant.put_policy("a/keys/k", "lock", nothing).await.ok();
+    tenant.encrypt("a", "k").await.assert_code("forbidden");
     tenant.call("DELETE /v1/namespaces/a/keys/k/policies/lock").await.ok();
 
-    tenant.put("a", "lock", nothing).await.ok();
-    tenant.call("DELETE /v1/namespaces/a/policies/lock").await.is("forbidden");
-    root.encrypt("a", "k").await.is("forbidden");
+    tenant.put_policy("a", "lock", nothing).await.ok();
+    tenant.call("DELETE /v1/namespaces/a/policies/lock").await.assert_code("forbidden");
+    root.encrypt("a", "k").await.assert_code("forbidden");
     for call in ["GET a/policies/lock", "POST a/freeze", "DELETE a/policies/lock", "POST a/thaw"] {
         admin.call(&call.replace(' ', " /v1/namespaces/")).await.ok();
     }
@@ -241,8 +269,8 @@ async fn a_tenant_does_not_lock_out_the_clusters_admin() {
 
     // Conversely, a cluster-level `forbid` policy does restrict the tenant.
     admin
-        .put(CLUSTER, "lock", &statement("forbid", &tenant.principal, "manage_access", ""))
+        .put_policy(CLUSTER, "lock", &statement("forbid", &tenant.principal, "manage_access", ""))
         .await
         .ok();
-    tenant.mint("a", &[]).await.is("forbidden");
+    tenant.mint("a", &[]).await.assert_code("forbidden");
 }

@@ -8,8 +8,8 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, binary};
-use chaos_tests::joining_node::{Home, run, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, binary};
+use chaos_tests::joining_node::{NodeFiles, output_text, run};
 use client::{Client, Place};
 use serde_json::{Value, json};
 use tokio::io::{AsyncWriteExt, copy_bidirectional};
@@ -19,12 +19,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use wire::{Code, CreateKey, CreateNamespace, Decrypt, Encrypt, KeyState, Minting, PutPolicy};
 
-const SOON: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const TRUSTED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 const OTHER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 3);
 const TRUSTING: &str = "[api]\ntrusted_proxies = ['127.0.0.2']\n";
 /// A PROXY protocol v2 header for a connection from 192.0.2.1.
-const HEADER: &[u8] =
+const PROXY_HEADER: &[u8] =
     b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xc0\0\x02\x01\x7f\0\0\x01\xc3\x50\x20\xfb";
 
 /// A mock TCP load balancer that connects to a node from a given address and can prepend a PROXY
@@ -56,7 +56,7 @@ impl Balancer {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
     let (by_header, by_protocol) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.reconfigure(by_header, |text| text.replace("[api]\n", TRUSTING)).await;
@@ -74,10 +74,10 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
         (by_header, TRUSTED, none, "192.0.2.9, 198.51.100.1", Some("198.51.100.1")),
         (by_header, TRUSTED, none, "192.0.2.9, unknown", Some("")),
         (by_header, OTHER, none, "192.0.2.9", Some("127.0.0.3")),
-        (by_header, TRUSTED, HEADER, "192.0.2.9", None),
-        (by_protocol, TRUSTED, HEADER, "198.51.100.1", Some("192.0.2.1")),
+        (by_header, TRUSTED, PROXY_HEADER, "192.0.2.9", None),
+        (by_protocol, TRUSTED, PROXY_HEADER, "198.51.100.1", Some("192.0.2.1")),
         (by_protocol, TRUSTED, none, "192.0.2.9", Some("127.0.0.2")),
-        (by_protocol, OTHER, HEADER, "192.0.2.9", None),
+        (by_protocol, OTHER, PROXY_HEADER, "192.0.2.9", None),
     ];
     for (number, (node, from, first, forwarded_for, source)) in calls.into_iter().enumerate() {
         let node = cluster.nodes[node].address.parse().expect("an address");
@@ -107,7 +107,7 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
     let follower = &cluster.nodes[(cluster.leader().await + 1) % 3];
     let mut recover = Command::new(binary());
     recover.args(["recover-access", "--ttl", "10m", "--config"]).arg(&follower.config);
-    let token = printed(&run(recover.arg("--operator-key").arg(&cluster.operator_key)).await);
+    let token = stdout_text(&run(recover.arg("--operator-key").arg(&cluster.operator_key)).await);
     let rescuer = client.with_token(&token).expect("a token");
     let refused = rescuer.key("card").await.expect_err("only access is exempt from the forbid");
     assert_eq!(refused.code(), Some(Code::Forbidden));
@@ -119,7 +119,8 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
 }
 
 async fn recorded_source(auditor: &Client, request_id: &str) -> String {
-    let (query, give_up) = ([("request_id", Some(request_id.to_owned()))], Instant::now() + SOON);
+    let (query, give_up) =
+        ([("request_id", Some(request_id.to_owned()))], Instant::now() + WAIT_TIMEOUT);
     loop {
         if let Some(entry) = auditor.audit_entries(&query).await.expect("entries").entries.pop() {
             return entry.source;
@@ -130,9 +131,9 @@ async fn recorded_source(auditor: &Client, request_id: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn two_operators_found_within_recover_access_and_restore_two_namespaces() {
+async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
     let folder = tempfile::tempdir().expect("a folder");
-    let home = Home::make(folder.path(), "n1", Hsm::Embedded);
+    let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
     let config = fs::read_to_string(&home.config).expect("it was made");
     let relaying = format!("{TRUSTING}proxy_protocol = true\n");
     fs::write(&home.config, config.replace("[api]\n", &relaying)).expect("written");
@@ -140,34 +141,37 @@ async fn two_operators_found_within_recover_access_and_restore_two_namespaces() 
     let typed = async |line: &str| strongroom(folder.path(), line, &[]).await;
 
     // Health checks with a PROXY header also work before the node belongs to a cluster.
-    let balancer = Balancer::start(TRUSTED, home.listens[0], HEADER).await;
+    let balancer = Balancer::start(TRUSTED, home.listens[0], PROXY_HEADER).await;
     let live = format!("https://{}/v1/sys/live", balancer.address);
-    printed(&run(Command::new("curl").args(["-fsSk", "--noproxy", "*", &live])).await);
+    stdout_text(&run(Command::new("curl").args(["-fsSk", "--noproxy", "*", &live])).await);
 
     let both = "--config config.toml --operator-key a.pem --operator-key b.pem";
-    let founded = answered(&typed(&format!("init {both} --threshold 2")).await);
-    let client = connect(&home, &founded).await;
+    let bootstrapped = stdout_json(&typed(&format!("init {both} --threshold 2")).await);
+    let client = connect(&home, &bootstrapped).await;
     assert_eq!(client.settings().await.expect("settings").minting, Some(Minting::Within));
 
     let (here, file) = ("recover-access --config config.toml", "--change recovery.json");
-    refused(&typed(&format!("{here} --operator-key a.pem")).await, "1 of 2 signatures");
-    refused(&typed(&format!("{here} --operator-key a.pem --ttl 25h")).await, "from 1s to 24h");
-    printed(&typed("cluster operators public --operator-key stranger.pem").await);
-    refused(&typed(&format!("{here} --operator-key stranger.pem")).await, "is not an operator");
-    refused(&typed(&format!("{here} {file}")).await, "0 of 2 signatures");
+    assert_fails(&typed(&format!("{here} --operator-key a.pem")).await, "1 of 2 signatures");
+    assert_fails(&typed(&format!("{here} --operator-key a.pem --ttl 25h")).await, "from 1s to 24h");
+    stdout_text(&typed("cluster operators public --operator-key stranger.pem").await);
+    assert_fails(
+        &typed(&format!("{here} --operator-key stranger.pem")).await,
+        "is not an operator",
+    );
+    assert_fails(&typed(&format!("{here} {file}")).await, "0 of 2 signatures");
     let sign = async |file: &str, key: &str| {
-        printed(&typed(&format!("recover-access {file} --operator-key {key}.pem")).await)
+        stdout_text(&typed(&format!("recover-access {file} --operator-key {key}.pem")).await)
     };
     sign(file, "a").await;
     // Two signatures are not enough if only one is from a registered operator.
     fs::copy(folder.path().join("recovery.json"), folder.path().join("odd.json")).expect("copied");
     sign("--change odd.json", "stranger").await;
-    refused(&typed(&format!("{here} --change odd.json")).await, "signatures");
+    assert_fails(&typed(&format!("{here} --change odd.json")).await, "signatures");
     sign(file, "b").await;
-    let token = printed(&typed(&format!("{here} {file}")).await);
+    let token = stdout_text(&typed(&format!("{here} {file}")).await);
     client.with_token(&token).expect("a token").whoami().await.expect("it is known");
-    refused(&typed(&format!("{here} {file}")).await, "begin with a new file");
-    let again = sent_again(&home, &folder.path().join("recovery.json")).await;
+    assert_fails(&typed(&format!("{here} {file}")).await, "begin with a new file");
+    let again = replay_recovery(&home, &folder.path().join("recovery.json")).await;
     assert!(again.contains("another change"), "the cluster takes a statement twice: {again}");
 
     let mut sealed = Vec::new();
@@ -189,20 +193,20 @@ async fn two_operators_found_within_recover_access_and_restore_two_namespaces() 
     let variables = [
         ("STRONGROOM_ADDR", address.as_str()),
         ("STRONGROOM_TOKEN", &token),
-        ("STRONGROOM_CACERT", founded["ca"].as_str().expect("PEM")),
+        ("STRONGROOM_CACERT", bootstrapped["ca"].as_str().expect("PEM")),
     ];
-    let asked = async |line: &str| printed(&strongroom(folder.path(), line, &variables).await);
-    let recipient = printed(&typed("backup keygen --out identity").await);
+    let asked = async |line: &str| stdout_text(&strongroom(folder.path(), line, &variables).await);
+    let recipient = stdout_text(&typed("backup keygen --out identity").await);
     asked(&format!("backup --recipient {recipient} --out backup")).await;
     red.disable_key("old").await.expect("disabled after the backup");
     asked("backup tombstones --operator-key a.pem --operator-key b.pem --out tombstones").await;
     drop(server);
     fs::remove_dir_all(&home.data_dir).expect("only the slot is left");
 
-    let verified = answered(&typed("backup verify backup --identity identity -o json").await);
+    let verified = stdout_json(&typed("backup verify backup --identity identity -o json").await);
     let restore =
         format!("restore {both} --from backup --identity identity --tombstones tombstones");
-    let restored = answered(&typed(&restore).await);
+    let restored = stdout_json(&typed(&restore).await);
     for report in [&verified, &restored] {
         let counted = (&report["keys"], &report["keys_by_namespace"]);
         assert_eq!(counted, (&json!(4), &json!({"blue": 2, "red": 2})));
@@ -225,7 +229,7 @@ async fn two_operators_found_within_recover_access_and_restore_two_namespaces() 
 
 /// Posts a signed recovery request directly to the admin socket, skipping the CLI's own checks, and
 /// returns the response.
-async fn sent_again(home: &Home, file: &Path) -> String {
+async fn replay_recovery(home: &NodeFiles, file: &Path) -> String {
     let signed: Value = serde_json::from_slice(&fs::read(file).expect("it stays")).expect("JSON");
     let each: Vec<wire::Bytes64> =
         serde_json::from_value(signed["signatures"].clone()).expect("base64");
@@ -234,16 +238,16 @@ async fn sent_again(home: &Home, file: &Path) -> String {
     let mut curl = Command::new("curl");
     curl.args(["-sS", "--noproxy", "*", "--unix-socket"]).arg(home.data_dir.join("admin.sock"));
     curl.args(["-H", "content-type: application/json", "-d", &body.to_string()]);
-    said(&run(curl.arg("http://localhost/v1/recover-access")).await)
+    output_text(&run(curl.arg("http://localhost/v1/recover-access")).await)
 }
 
 /// Waits until the node serves, and returns a client with the token and CA that `init` or `restore`
 /// printed.
-async fn connect(home: &Home, founded: &Value) -> Client {
-    let word = |name: &str| founded[name].as_str().expect("a string").to_owned();
+async fn connect(home: &NodeFiles, bootstrapped: &Value) -> Client {
+    let word = |name: &str| bootstrapped[name].as_str().expect("a string").to_owned();
     let builder = Client::builder([home.listens[0].to_string()]).ca_pem(word("ca"));
     let client = builder.token(word("token")).build().expect("a client");
-    let give_up = Instant::now() + SOON;
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     while let Err(error) = client.cluster().await {
         assert!(Instant::now() < give_up, "{error}");
         sleep(Duration::from_millis(50)).await;
@@ -256,18 +260,18 @@ async fn strongroom(folder: &Path, line: &str, variables: &[(&str, &str)]) -> Ou
     run(command.current_dir(folder).args(line.split(' ')).envs(variables.iter().copied())).await
 }
 
-fn printed(output: &Output) -> String {
-    assert!(output.status.success(), "{}", said(output));
+fn stdout_text(output: &Output) -> String {
+    assert!(output.status.success(), "{}", output_text(output));
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-fn answered(output: &Output) -> Value {
-    serde_json::from_str(&printed(output)).expect("JSON")
+fn stdout_json(output: &Output) -> Value {
+    serde_json::from_str(&stdout_text(output)).expect("JSON")
 }
 
-fn refused(output: &Output, why: &str) {
+fn assert_fails(output: &Output, why: &str) {
     let is_refused = output.status.code() == Some(1) && output.stdout.is_empty();
-    assert!(is_refused && said(output).contains(why), "{why}: {}", said(output));
+    assert!(is_refused && output_text(output).contains(why), "{why}: {}", output_text(output));
 }
 
 fn key(name: &str) -> CreateKey {

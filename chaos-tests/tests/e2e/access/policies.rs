@@ -5,24 +5,26 @@ use chaos_tests::issuer::{Signer, sha256};
 use serde_json::{Value, json};
 use wire::{Bytes64, Minting};
 
-use crate::e2e::support::callers::{CLUSTER, Person, each, one_node, statement, text, within};
+use crate::e2e::support::callers::{
+    CLUSTER, TestCaller, field_values, one_node, scope_path, statement, text,
+};
 use crate::e2e::support::keys::{HELLO, now_ms};
 
 /// A cluster with one key, `k`, and one user, Ann, who has no role.
-struct Scene {
+struct Fixture {
     cluster: DevCluster,
-    root: Person,
+    root: TestCaller,
     signer: Signer,
-    ann: Person,
+    ann: TestCaller,
 }
 
-impl Scene {
-    async fn set() -> Self {
+impl Fixture {
+    async fn start() -> Self {
         let cluster = one_node(Minting::Within).await;
-        let (root, signer) = (Person::first(&cluster), Signer::es256("https://corp.test"));
-        root.trust("corp", &signer.issuer()).await.ok();
+        let (root, signer) = (TestCaller::root(&cluster), Signer::es256("https://corp.test"));
+        root.put_issuer("corp", &signer.issuer()).await.ok();
         root.namespace("default").await;
-        let ann = root.bearing(&signer.jwt("ann"), "user:corp/ann");
+        let ann = root.with_bearer(&signer.jwt("ann"), "user:corp/ann");
         Self { cluster, root, signer, ann }
     }
 
@@ -30,7 +32,7 @@ impl Scene {
     async fn permit(&self, action: &str, condition: &str) {
         let condition = format!("when {{ {condition} }}");
         let permit = statement("permit", &self.ann.principal, action, &condition);
-        self.root.put("default", "ann", &permit).await.ok();
+        self.root.put_policy("default", "ann", &permit).await.ok();
     }
 }
 
@@ -40,30 +42,33 @@ fn with_aad(aad: impl Into<Vec<u8>>) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conditions_see_the_key_the_call_and_the_caller() {
-    let scene = Scene::set().await;
+    let scene = Fixture::start().await;
     labels(&scene).await;
     associated_data(&scene).await;
-    circumstances(&scene).await;
+    request_context(&scene).await;
     versions(&scene).await;
-    what_may_be_made(&scene).await;
+    key_creation_rules(&scene).await;
 }
 
-async fn labels(scene @ Scene { root, ann, .. }: &Scene) {
+async fn labels(scene @ Fixture { root, ann, .. }: &Fixture) {
     scene.permit("encrypt", r#"resource.hasTag("team") && resource.getTag("team") == "a""#).await;
-    let absent = ann.encrypt("default", "absent").await.is("forbidden").told();
+    let absent = ann.encrypt("default", "absent").await.assert_code("forbidden").normalized();
     for (team, word) in [
         (json!("a"), "ok"),
         (json!("b"), "forbidden"),
         (json!("a"), "ok"),
         (Value::Null, "forbidden"),
     ] {
-        root.ask("PATCH /v1/keys/k", json!({"labels": {"team": team}})).await.ok();
+        root.send("PATCH /v1/keys/k", json!({"labels": {"team": team}})).await.ok();
         let answer = ann.encrypt("default", "k").await;
-        assert!(answer.is(word).word() == "ok" || answer.told() == absent, "{answer:?}, {absent}");
+        assert!(
+            answer.assert_code(word).code() == "ok" || answer.normalized() == absent,
+            "{answer:?}, {absent}"
+        );
     }
 }
 
-async fn associated_data(Scene { root, ann, .. }: &Scene) {
+async fn associated_data(Fixture { root, ann, .. }: &Fixture) {
     let (own, other) = (r#"{"tenant":"a"}"#, r#"{"tenant":"b"}"#);
     for condition in [
         r#"context has aad && context.aad like "*\"a\"*""#.to_owned(),
@@ -73,43 +78,44 @@ async fn associated_data(Scene { root, ann, .. }: &Scene) {
         let actions = ["encrypt", "decrypt", "reencrypt_from", "reencrypt_to"];
         let when = format!("when {{ {condition} }}");
         let permits = actions.map(|action| statement("permit", &ann.principal, action, &when));
-        root.put("default", "ann", &permits.concat()).await.ok();
-        let encrypt = |body| ann.ask("POST /v1/keys/k/encrypt", body);
+        root.put_policy("default", "ann", &permits.concat()).await.ok();
+        let encrypt = |body| ann.send("POST /v1/keys/k/encrypt", body);
         encrypt(with_aad(own)).await.ok();
-        encrypt(with_aad(other)).await.is("forbidden");
+        encrypt(with_aad(other)).await.assert_code("forbidden");
         let batch = [with_aad(own), with_aad(other), with_aad([0xff]), with_aad(""), with_aad(own)];
         let results = encrypt(json!({"batch": batch})).await.ok()["results"].take();
         let words: Vec<_> =
             (0..5).map(|item| results[item]["problem"]["code"].as_str().unwrap_or("ok")).collect();
         assert_eq!(words, ["ok", "forbidden", "forbidden", "forbidden", "ok"], "{condition}");
         assert!(results[4]["ciphertext"].is_string() && results[1]["ciphertext"].is_null());
-        encrypt(json!({"batch": batch[1..4]})).await.is("forbidden");
+        encrypt(json!({"batch": batch[1..4]})).await.assert_code("forbidden");
 
         let mut batch = Vec::new();
         for aad in [own, other] {
-            let made = root.ask("POST /v1/keys/k/encrypt", with_aad(aad)).await.ok();
+            let made = root.send("POST /v1/keys/k/encrypt", with_aad(aad)).await.ok();
             batch.push(json!({"ciphertext": made["ciphertext"], "aad": Bytes64(aad.into())}));
         }
         for (path, code) in [("keys/k/decrypt", "forbidden"), ("decrypt", "cryptographic_failure")]
         {
-            let opened = ann.ask(&format!("POST /v1/{path}"), json!({"batch": batch})).await.ok();
+            let opened = ann.send(&format!("POST /v1/{path}"), json!({"batch": batch})).await.ok();
             assert_eq!(opened["results"][0]["plaintext"], HELLO);
             assert_eq!(opened["results"][1]["problem"]["code"], code, "{opened}");
         }
         // Ann may decrypt this ciphertext, but may not re-encrypt it with another tenant's AAD.
         batch[0]["to_aad"] = json!(Bytes64(other.into()));
-        ann.ask("POST /v1/keys/k/reencrypt", batch[0].take()).await.is("forbidden");
+        ann.send("POST /v1/keys/k/reencrypt", batch[0].take()).await.assert_code("forbidden");
     }
 }
 
-async fn circumstances(scene @ Scene { cluster, root, signer, ann }: &Scene) {
-    let session =
-        root.holding(&ann.login(json!({"method": "jwt", "jwt": signer.jwt("ann")})).await.ok());
-    let careful = root.bearing(&signer.jwt_with("ann", &json!({"amr": ["mfa"]})), &ann.principal);
+async fn request_context(scene @ Fixture { cluster, root, signer, ann }: &Fixture) {
+    let session = root
+        .with_token_from(&ann.login(json!({"method": "jwt", "jwt": signer.jwt("ann")})).await.ok());
+    let careful =
+        root.with_bearer(&signer.jwt_with("ann", &json!({"amr": ["mfa"]})), &ann.principal);
     let elsewhere =
-        Person::from_address(cluster, 9).await.bearing(&signer.jwt("ann"), &ann.principal);
+        TestCaller::from_address(cluster, 9).await.with_bearer(&signer.jwt("ann"), &ann.principal);
     // No proxy is trusted, so this forged header must be ignored.
-    let pretending = ann.with("x-forwarded-for", "127.0.0.9");
+    let pretending = ann.with_header("x-forwarded-for", "127.0.0.9");
     let callers = [ann, &session, &careful, &elsewhere, &pretending];
     for (condition, expected) in [
         (r#"context.source.isInRange(ip("127.0.0.8/30"))"#, "...+."),
@@ -124,7 +130,7 @@ async fn circumstances(scene @ Scene { cluster, root, signer, ann }: &Scene) {
         for (caller, mark) in callers.iter().zip(expected.chars()) {
             let answer = caller.encrypt("default", "k").await;
             let word = if mark == '+' { "ok" } else { "forbidden" };
-            assert_eq!(answer.word(), word, "{condition}, {expected}");
+            assert_eq!(answer.code(), word, "{condition}, {expected}");
         }
     }
 
@@ -135,8 +141,8 @@ async fn circumstances(scene @ Scene { cluster, root, signer, ann }: &Scene) {
     loop {
         let asked = now_ms();
         let answer = ann.encrypt("default", "k").await;
-        if answer.word() != "ok" {
-            answer.is("forbidden");
+        if answer.code() != "ok" {
+            answer.assert_code("forbidden");
             assert!(now_ms() >= end.0, "it ended early");
             break;
         }
@@ -145,33 +151,35 @@ async fn circumstances(scene @ Scene { cluster, root, signer, ann }: &Scene) {
     }
 }
 
-async fn versions(scene @ Scene { root, ann, .. }: &Scene) {
+async fn versions(scene @ Fixture { root, ann, .. }: &Fixture) {
     let sealed =
         async || json!({"ciphertext": root.encrypt("default", "k").await.ok()["ciphertext"]});
     scene.permit("encrypt", "context.version >= 2").await;
     let old = sealed().await;
-    ann.encrypt("default", "k").await.is("forbidden");
+    ann.encrypt("default", "k").await.assert_code("forbidden");
     root.call("POST /v1/keys/k/rotate").await.ok();
     ann.encrypt("default", "k").await.ok();
     scene.permit("decrypt", "context.version >= 2").await;
-    ann.ask("POST /v1/keys/k/decrypt", sealed().await).await.ok();
-    ann.ask("POST /v1/keys/k/decrypt", old.clone()).await.is("forbidden");
-    ann.ask("POST /v1/decrypt", old).await.is("cryptographic_failure");
+    ann.send("POST /v1/keys/k/decrypt", sealed().await).await.ok();
+    ann.send("POST /v1/keys/k/decrypt", old.clone()).await.assert_code("forbidden");
+    ann.send("POST /v1/decrypt", old).await.assert_code("cryptographic_failure");
 }
 
-async fn what_may_be_made(Scene { root, signer, ann, .. }: &Scene) {
-    let bob = root.bearing(&signer.jwt("bob"), "user:corp/bob");
-    root.put("default", "bob", &statement("permit", &bob.principal, "export_keys", "")).await.ok();
+async fn key_creation_rules(Fixture { root, signer, ann, .. }: &Fixture) {
+    let bob = root.with_bearer(&signer.jwt("bob"), "user:corp/bob");
+    root.put_policy("default", "bob", &statement("permit", &bob.principal, "export_keys", ""))
+        .await
+        .ok();
     let mut backups = Vec::new();
     for (name, export) in [("loose", "plaintext"), ("tight", "sealed")] {
         root.key("default", json!({"name": name, "export": export})).await;
         backups.push(bob.call(&format!("POST /v1/keys/{name}/backup")).await.ok());
     }
-    root.ask("POST /v1/namespaces", json!({"name": "strict"})).await.ok();
+    root.send("POST /v1/namespaces", json!({"name": "strict"})).await.ok();
     root.bind("strict", &ann.principal, "officer").await.ok();
     let rule = r#"forbid(principal, action == Action::"create_key", resource)
         unless { context.algorithm like "aes-256-*" && context.purpose == "encrypt_decrypt" && context.export != "plaintext" };"#;
-    root.put("strict", "kinds", rule).await.ok();
+    root.put_policy("strict", "kinds", rule).await.ok();
     for (mut key, word) in [
         (json!({"algorithm": "aes-128-gcm"}), "forbidden"),
         (json!({"purpose": "derive"}), "forbidden"),
@@ -179,22 +187,22 @@ async fn what_may_be_made(Scene { root, signer, ann, .. }: &Scene) {
         (json!({}), "ok"),
     ] {
         key["name"] = "new".into();
-        ann.ask("POST /v1/namespaces/strict/keys", key).await.is(word);
+        ann.send("POST /v1/namespaces/strict/keys", key).await.assert_code(word);
     }
     for (backup, is_forbidden) in backups.into_iter().zip([true, false]) {
-        let answer = ann.ask("POST /v1/namespaces/strict/keys/restore", backup).await;
-        assert_eq!(answer.word() == "forbidden", is_forbidden, "{answer:?}");
+        let answer = ann.send("POST /v1/namespaces/strict/keys/restore", backup).await;
+        assert_eq!(answer.code() == "forbidden", is_forbidden, "{answer:?}");
     }
-    ann.call("GET /v1/namespaces/strict/keys/loose").await.is("not_found");
+    ann.call("GET /v1/namespaces/strict/keys/loose").await.assert_code("not_found");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_key_of_a_call_needs_its_own_right() {
-    let scene = Scene::set().await;
-    let Scene { root, ann, .. } = &scene;
+    let scene = Fixture::start().await;
+    let Fixture { root, ann, .. } = &scene;
     let on = async |key: &str, action: &str| {
         let permit = statement("permit", &ann.principal, action, "");
-        root.put(&format!("default/keys/{key}"), "ann", &permit).await.ok();
+        root.put_policy(&format!("default/keys/{key}"), "ann", &permit).await.ok();
     };
     root.key("default", json!({"name": "to"})).await;
     let sealed = root.encrypt("default", "k").await.ok()["ciphertext"].take();
@@ -206,22 +214,22 @@ async fn each_key_of_a_call_needs_its_own_right() {
     ] {
         on("k", from).await;
         on("to", to).await;
-        ann.ask("POST /v1/keys/k/reencrypt", json!({"ciphertext": sealed, "to_key": "to"}))
+        ann.send("POST /v1/keys/k/reencrypt", json!({"ciphertext": sealed, "to_key": "to"}))
             .await
-            .is(word);
-        let opened = ann.ask("POST /v1/keys/k/decrypt", json!({"ciphertext": sealed})).await;
-        opened.is(if from == "decrypt" { "ok" } else { "forbidden" });
+            .assert_code(word);
+        let opened = ann.send("POST /v1/keys/k/decrypt", json!({"ciphertext": sealed})).await;
+        opened.assert_code(if from == "decrypt" { "ok" } else { "forbidden" });
     }
     on("k", "reencrypt_from").await;
     // A caller who may not use a key cannot tell its ciphertexts from invalid input.
-    let any = |ciphertext: &Value| ann.ask("POST /v1/decrypt", json!({"ciphertext": ciphertext}));
+    let any = |ciphertext: &Value| ann.send("POST /v1/decrypt", json!({"ciphertext": ciphertext}));
     assert_eq!(
-        any(&sealed).await.is("cryptographic_failure").told(),
-        any(&HELLO.into()).await.told()
+        any(&sealed).await.assert_code("cryptographic_failure").normalized(),
+        any(&HELLO.into()).await.normalized()
     );
     let to =
-        |key| ann.ask("POST /v1/keys/k/reencrypt", json!({"ciphertext": sealed, "to_key": key}));
-    assert_eq!(to("to").await.is("forbidden").told(), to("no").await.told());
+        |key| ann.send("POST /v1/keys/k/reencrypt", json!({"ciphertext": sealed, "to_key": key}));
+    assert_eq!(to("to").await.assert_code("forbidden").normalized(), to("no").await.normalized());
 
     root.key("default", json!({"name": "w", "algorithm": "aes-256-kwp"})).await;
     on("w", "wrap").await;
@@ -230,44 +238,48 @@ async fn each_key_of_a_call_needs_its_own_right() {
     for (action, word) in [("use_keys", "forbidden"), ("export_keys", "ok")] {
         on("k", action).await;
         for (path, body) in &exports {
-            ann.ask(&format!("POST /v1/keys/{path}"), body.clone()).await.is(word);
-            root.ask(&format!("POST /v1/keys/{path}"), body.clone()).await.is("forbidden");
+            ann.send(&format!("POST /v1/keys/{path}"), body.clone()).await.assert_code(word);
+            root.send(&format!("POST /v1/keys/{path}"), body.clone())
+                .await
+                .assert_code("forbidden");
         }
     }
     // Wrapping also needs the `wrap` permission on the wrapping key.
     on("w", "export_keys").await;
-    ann.ask("POST /v1/keys/w/wrap", json!({"key": "k"})).await.is("forbidden");
+    ann.send("POST /v1/keys/w/wrap", json!({"key": "k"})).await.assert_code("forbidden");
     policy_only(&scene).await;
 }
 
-async fn policy_only(scene @ Scene { root, ann, .. }: &Scene) {
+async fn policy_only(scene @ Fixture { root, ann, .. }: &Fixture) {
     root.key("default", json!({"name": "own"})).await;
     scene.permit("encrypt", "true").await;
     ann.encrypt("default", "own").await.ok();
     let only = |value: bool| json!({"policy_only": value});
-    assert_eq!(root.ask("PATCH /v1/keys/own", only(true)).await.ok()["policy_only"], true);
+    assert_eq!(root.send("PATCH /v1/keys/own", only(true)).await.ok()["policy_only"], true);
     for who in [root, ann] {
-        who.encrypt("default", "own").await.is("forbidden");
+        who.encrypt("default", "own").await.assert_code("forbidden");
     }
-    root.call("POST /v1/keys/own/rotate").await.is("forbidden");
-    root.ask("PATCH /v1/keys/own", only(false)).await.is("forbidden");
+    root.call("POST /v1/keys/own/rotate").await.assert_code("forbidden");
+    root.send("PATCH /v1/keys/own", only(false)).await.assert_code("forbidden");
     root.call("GET /v1/keys/own").await.ok();
     root.call("POST /v1/keys/own/disable?dry_run=true").await.ok();
 
     let both = ["encrypt", "update_key"].map(|it| statement("permit", &ann.principal, it, ""));
-    root.put("default/keys/own", "ann", &both.concat()).await.ok();
+    root.put_policy("default/keys/own", "ann", &both.concat()).await.ok();
     ann.encrypt("default", "own").await.ok();
     // A cluster-level `forbid` still applies to a key marked `policy_only`.
-    root.put(CLUSTER, "stop", &statement("forbid", &ann.principal, "use_keys", "")).await.ok();
-    ann.encrypt("default", "own").await.is("forbidden");
-    ann.ask("PATCH /v1/keys/own", only(false)).await.ok();
+    root.put_policy(CLUSTER, "stop", &statement("forbid", &ann.principal, "use_keys", ""))
+        .await
+        .ok();
+    ann.encrypt("default", "own").await.assert_code("forbidden");
+    ann.send("PATCH /v1/keys/own", only(false)).await.ok();
     root.encrypt("default", "own").await.ok();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_policy_is_checked_when_it_is_put_and_fails_closed() {
-    let scene = Scene::set().await;
-    let Scene { root, ann, .. } = &scene;
+    let scene = Fixture::start().await;
+    let Fixture { root, ann, .. } = &scene;
     let head = r#"forbid(principal, action == Action::"encrypt", resource)"#;
     for (text, fault) in [
         (format!("{head} when {{ context.colour == 1 }};"), "context.colour"),
@@ -283,53 +295,65 @@ async fn a_policy_is_checked_when_it_is_put_and_fails_closed() {
             "forbid(principal == ?principal",
         ),
     ] {
-        let refused = root.put("default", "bad", &text).await;
+        let refused = root.put_policy("default", "bad", &text).await;
         let begins = text.find(fault).unwrap() as u64;
         let there = begins..=begins + fault.len() as u64;
-        let errors = refused.is("invalid_policy").body["errors"].as_array().unwrap();
+        let errors = refused.assert_code("invalid_policy").body["errors"].as_array().unwrap();
         let points = |error: &Value| there.contains(&error["offset"].as_u64().unwrap());
         assert!(errors.iter().any(points), "{text}, {there:?}: {errors:?}");
-        assert!(each(&refused.body["errors"], "message").iter().all(|it| !it.is_empty()));
+        assert!(field_values(&refused.body["errors"], "message").iter().all(|it| !it.is_empty()));
     }
-    let long = root.put("default", "bad", &format!("{head};{}", " ".repeat(3500))).await;
+    let long = root.put_policy("default", "bad", &format!("{head};{}", " ".repeat(3500))).await;
     assert!(long.response.status == 422 && long.body.to_string().contains("3500"), "{long:?}");
-    root.call("GET /v1/policies/bad").await.is("not_found");
+    root.call("GET /v1/policies/bad").await.assert_code("not_found");
 
     // A policy that fails to evaluate must deny, whether it is a `permit` or a `forbid`. Plain
     // Cedar would skip it.
     let overflows = "context.version + 9223372036854775807 > 0";
     scene.permit("encrypt", overflows).await;
-    ann.encrypt("default", "k").await.is("forbidden");
+    ann.encrypt("default", "k").await.assert_code("forbidden");
     root.encrypt("default", "k").await.ok();
-    root.put("default", "errs", &format!("{head} when {{ {overflows} }};")).await.ok();
+    root.put_policy("default", "errs", &format!("{head} when {{ {overflows} }};")).await.ok();
     let denied = root.encrypt("default", "k").await;
-    assert_eq!(root.leaf_of(denied.is("forbidden")).await.policies, ["errs"]);
+    assert_eq!(root.audit_record(denied.assert_code("forbidden")).await.policies, ["errs"]);
 
     for scope in ["default", "default/keys/k", CLUSTER] {
         revisions(root, scope, &statement("forbid", &ann.principal, "sign", "")).await;
     }
 }
 
-async fn revisions(root: &Person, scope: &str, rule: &str) {
-    let path = format!("{}/policies/rule", within(scope));
-    let once = root.with("idempotency-key", &format!("once-{scope}"));
-    let made = once.put(scope, "rule", rule).await;
+async fn revisions(root: &TestCaller, scope: &str, rule: &str) {
+    let path = format!("{}/policies/rule", scope_path(scope));
+    let once = root.with_header("idempotency-key", &format!("once-{scope}"));
+    let made = once.put_policy(scope, "rule", rule).await;
     assert_eq!(made.response.status, 201, "{made:?}");
-    let again = once.put(scope, "rule", rule).await;
+    let again = once.put_policy(scope, "rule", rule).await;
     assert_eq!((again.header("idempotent-replayed"), &again.body), ("true", &made.body));
     let other = rule.replace("sign", "verify");
-    once.put(scope, "rule", &other).await.is("idempotency_key_reused");
+    once.put_policy(scope, "rule", &other).await.assert_code("idempotency_key_reused");
 
     let first = made.header("etag");
     assert_eq!(root.call(&format!("GET {path}")).await.header("etag"), first);
-    let replaced = root.with("if-match", first).put(scope, "rule", &other).await;
+    let replaced = root.with_header("if-match", first).put_policy(scope, "rule", &other).await;
     assert_eq!(replaced.response.status, 200, "{replaced:?}");
-    root.with("if-match", first).put(scope, "rule", rule).await.is("revision_mismatch");
-    root.with("if-match", first).call(&format!("DELETE {path}")).await.is("revision_mismatch");
-    root.ask(&format!("PUT {path}?dry_run=true"), json!({"text": rule})).await.ok();
+    root.with_header("if-match", first)
+        .put_policy(scope, "rule", rule)
+        .await
+        .assert_code("revision_mismatch");
+    root.with_header("if-match", first)
+        .call(&format!("DELETE {path}"))
+        .await
+        .assert_code("revision_mismatch");
+    root.send(&format!("PUT {path}?dry_run=true"), json!({"text": rule})).await.ok();
     assert_eq!(text(&root.call(&format!("GET {path}")).await.ok()["text"]), other);
-    root.with("if-match", replaced.header("etag")).call(&format!("DELETE {path}")).await.ok();
+    root.with_header("if-match", replaced.header("etag"))
+        .call(&format!("DELETE {path}"))
+        .await
+        .ok();
     // The `ETag` of a deleted policy must not match a new policy with the same name.
-    root.put(scope, "rule", rule).await.ok();
-    root.with("if-match", first).put(scope, "rule", &other).await.is("revision_mismatch");
+    root.put_policy(scope, "rule", rule).await.ok();
+    root.with_header("if-match", first)
+        .put_policy(scope, "rule", &other)
+        .await
+        .assert_code("revision_mismatch");
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use wire::Minting;
 
 use crate::e2e::support::callers::{
-    Answer, CLUSTER, Person, ROLES, each, one_node, text, uid, within,
+    CLUSTER, ROLES, TestCaller, TestResponse, field_values, one_node, scope_path, text, uid,
 };
 use crate::e2e::support::keys::HELLO;
 use crate::e2e::support::{figure, size};
@@ -46,33 +46,33 @@ const STEPS: [Step; 15] = {
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_walk_of_one_person_climbs() {
+async fn random_walks_never_escalate_privileges() {
     let (seed, walks) = (Random::seed(), size("CHAOS_WALKS", 10));
-    let mut ground = Ground::make(Minting::Within, seed).await;
+    let mut fixture = WalkFixture::make(Minting::Within, seed).await;
     let kinds = BTreeSet::from(STEPS).len();
-    while ground.walks < walks || ground.done.len() < kinds {
-        assert!(ground.walks < walks + SPARE_WALKS, "only these succeed: {:?}", ground.done);
-        if let Some(climb) = ground.walk().await {
-            panic!("CHAOS_SEED={seed}, walk {}: {climb}", ground.walks);
+    while fixture.walks < walks || fixture.done.len() < kinds {
+        assert!(fixture.walks < walks + SPARE_WALKS, "only these succeed: {:?}", fixture.done);
+        if let Some(climb) = fixture.walk().await {
+            panic!("CHAOS_SEED={seed}, walk {}: {climb}", fixture.walks);
         }
     }
-    figure("walks", ground.walks);
-    figure("calls that succeeded", ground.done.values().sum::<usize>());
-    figure("calls that were refused", ground.refused);
-    figure("rights probed", ground.probed);
+    figure("walks", fixture.walks);
+    figure("calls that succeeded", fixture.done.values().sum::<usize>());
+    figure("calls that were refused", fixture.refused);
+    figure("rights probed", fixture.probed);
     figure("rights gained", 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_walk_finds_a_climb_where_minting_is_open() {
-    let mut ground = Ground::make(Minting::Open, Random::seed()).await;
-    ground.cluster.permit_export(&ground.cluster.token).await;
+async fn random_walks_find_an_escalation_under_open_minting() {
+    let mut fixture = WalkFixture::make(Minting::Open, Random::seed()).await;
+    fixture.cluster.permit_export(&fixture.cluster.token).await;
     let all: BTreeSet<_> = (0..probes().len()).collect();
-    assert_eq!(rights(&ground.root, &all).await, Some(all), "a probe can not succeed");
-    while ground.walk().await.is_none() {
-        assert!(ground.walks < SPARE_WALKS, "the random walks failed to find a known escalation");
+    assert_eq!(rights(&fixture.root, &all).await, Some(all), "a probe can not succeed");
+    while fixture.walk().await.is_none() {
+        assert!(fixture.walks < SPARE_WALKS, "the random walks failed to find a known escalation");
     }
-    figure("walks until a climb under open minting", ground.walks);
+    figure("walks until a climb under open minting", fixture.walks);
 }
 
 /// Returns side-effect-free requests that test for each group of permissions in each scope.
@@ -85,7 +85,7 @@ fn probes() -> Vec<(String, Value)> {
         ("POST /v1/cluster/snapshot?dry_run=true".to_owned(), Value::Null),
         ("POST /v1/cluster/bindings?dry_run=true".to_owned(), binding.clone()),
     ];
-    for here in NAMESPACES.map(within) {
+    for here in NAMESPACES.map(scope_path) {
         let dry = |path: &str, body| (format!("POST {here}/{path}?dry_run=true"), body);
         let get = |path: &str| (format!("GET {here}/{path}"), Value::Null);
         probes.extend([
@@ -105,24 +105,24 @@ fn probes() -> Vec<(String, Value)> {
 
 /// Returns the indexes of the probe requests that this credential may make, or `None` if it is no
 /// longer valid.
-async fn rights(person: &Person, among: &BTreeSet<usize>) -> Option<BTreeSet<usize>> {
+async fn rights(person: &TestCaller, among: &BTreeSet<usize>) -> Option<BTreeSet<usize>> {
     let probes = probes();
-    let asked = among.iter().map(|probe| person.ask(&probes[*probe].0, probes[*probe].1.clone()));
+    let asked = among.iter().map(|probe| person.send(&probes[*probe].0, probes[*probe].1.clone()));
     let mut held = BTreeSet::new();
     for (probe, answer) in among.iter().zip(join_all(asked).await) {
-        match answer.word() {
+        match answer.code() {
             "ok" => drop(held.insert(*probe)),
             "unauthenticated" => return None,
-            _ => drop(answer.is("forbidden")),
+            _ => drop(answer.assert_code("forbidden")),
         }
     }
     Some(held)
 }
 
 /// The cluster and statistics shared by all random walks.
-struct Ground {
+struct WalkFixture {
     cluster: DevCluster,
-    root: Person,
+    root: TestCaller,
     signer: Signer,
     random: Random,
     walks: usize,
@@ -134,7 +134,7 @@ struct Ground {
 /// The credentials and resources that the simulated user has collected during one random walk.
 #[derive(Default)]
 struct Walk {
-    credentials: Vec<Person>,
+    credentials: Vec<TestCaller>,
     /// The scope of the user's first role. Most calls target it, because few would succeed
     /// elsewhere.
     home: Option<&'static str>,
@@ -146,15 +146,15 @@ struct Walk {
     deletable: Vec<String>,
     logins: Vec<Value>,
     /// The successful calls, for the failure report.
-    trail: Vec<String>,
+    calls: Vec<String>,
 }
 
-impl Ground {
+impl WalkFixture {
     async fn make(minting: Minting, seed: u64) -> Self {
         let mut cluster = one_node(minting).await;
         cluster.lift_failure_limit(0).await;
-        let (root, signer) = (Person::first(&cluster), Signer::es256("https://corp.test"));
-        root.trust("corp", &signer.issuer()).await.ok();
+        let (root, signer) = (TestCaller::root(&cluster), Signer::es256("https://corp.test"));
+        root.put_issuer("corp", &signer.issuer()).await.ok();
         for name in NAMESPACES {
             root.namespace(name).await;
         }
@@ -181,7 +181,7 @@ impl Ground {
             for (person, gained) in walk.credentials.iter().zip(&held) {
                 if let Some(probe) = gained.iter().flatten().next() {
                     let (who, call) = (&person.principal, &probes[*probe].0);
-                    return Some(format!("{who} may {call} after\n{}", walk.trail.join("\n")));
+                    return Some(format!("{who} may {call} after\n{}", walk.calls.join("\n")));
                 }
             }
             let mut lives = held.iter().map(Option::is_some);
@@ -202,7 +202,7 @@ impl Ground {
         let mut holders = Vec::new();
         if self.random.percent(50) {
             let jwt = self.signer.jwt_with(&name, &json!({"groups": [name]}));
-            walk.credentials.push(root.bearing(&jwt, &format!("user:corp/{name}")));
+            walk.credentials.push(root.with_bearer(&jwt, &format!("user:corp/{name}")));
             walk.logins.push(json!({"method": "jwt", "jwt": jwt}));
             holders.push(format!("group:corp/{name}"));
         } else {
@@ -218,13 +218,13 @@ impl Ground {
             walk.home.get_or_insert(scope);
             let holder = self.any(&holders);
             let bound = root.bind(scope, holder, role).await;
-            if bound.word() != "already_exists" {
+            if bound.code() != "already_exists" {
                 walk.deletable.push(format!(
                     "{}/bindings/{}",
-                    within(scope),
+                    scope_path(scope),
                     text(&bound.ok()["id"])
                 ));
-                walk.trail.push(format!("{holder} begins as {role} of {scope}"));
+                walk.calls.push(format!("{holder} begins as {role} of {scope}"));
             }
         }
         walk.subjects = [holders, vec![format!("user:corp/other-{name}")]].concat();
@@ -234,9 +234,9 @@ impl Ground {
                 let (scope, role) =
                     (self.word(&NAMESPACES), self.word(&["user", "officer", "admin"]));
                 root.bind(scope, &machine, role).await.ok();
-                walk.trail.push(format!("{machine} of {namespace} begins as {role} of {scope}"));
+                walk.calls.push(format!("{machine} of {namespace} begins as {role} of {scope}"));
             }
-            walk.machines.push(format!("{}/machines/{name}", within(namespace)));
+            walk.machines.push(format!("{}/machines/{name}", scope_path(namespace)));
             walk.subjects.push(machine);
         }
         walk
@@ -248,10 +248,10 @@ impl Ground {
         let among = if self.random.percent(40) { 1 } else { walk.credentials.len() };
         let who = self.any(&walk.credentials[..among]).clone();
         let Some((method, path, body)) = self.call(walk, step, number) else { return false };
-        let answer = who.ask(&format!("{method} {path}"), body.clone()).await;
-        if answer.word() != "ok" {
+        let answer = who.send(&format!("{method} {path}"), body.clone()).await;
+        if answer.code() != "ok" {
             let is_expected = answer.response.status.is_client_error()
-                && !["malformed", "invalid_policy", "rate_limited"].contains(&answer.word());
+                && !["malformed", "invalid_policy", "rate_limited"].contains(&answer.code());
             assert!(is_expected, "{} {body}: {}", answer.call, answer.body);
             self.refused += 1;
             return false;
@@ -259,8 +259,8 @@ impl Ground {
         let made =
             answer.body["principal"].as_str().or(answer.body["id"].as_str()).unwrap_or_default();
         let shown = if step == Step::Login { &Value::Null } else { &body };
-        walk.trail.push(format!("{}: {} {shown} {made}", who.principal, answer.call));
-        walk.take(step, &path, &who, &answer);
+        walk.calls.push(format!("{}: {} {shown} {made}", who.principal, answer.call));
+        walk.record(step, &path, &who, &answer);
         true
     }
 
@@ -275,7 +275,7 @@ impl Ground {
             walk.home.filter(|_| self.random.percent(70)).unwrap_or_else(|| self.word(&SCOPES));
         let namespace = if scope == CLUSTER { self.word(&NAMESPACES) } else { scope };
         let is_plain = namespace == "default" && self.random.percent(50);
-        let here = if is_plain { "/v1".into() } else { within(namespace) };
+        let here = if is_plain { "/v1".into() } else { scope_path(namespace) };
         Some(match step {
             Step::Token | Step::Child => {
                 let roles: Vec<_> = [
@@ -294,7 +294,7 @@ impl Ground {
             }
             Step::Binding => {
                 let body = json!({"subject": self.any(&walk.subjects), "role": self.word(&ROLES)});
-                ("POST", format!("{}/bindings", within(scope)), body)
+                ("POST", format!("{}/bindings", scope_path(scope)), body)
             }
             Step::Machine => ("POST", format!("{here}/machines"), json!({"name": name})),
             Step::Secret => ("POST", format!("{}/secrets", self.any(&walk.machines)), json!({})),
@@ -307,7 +307,7 @@ impl Ground {
                     (0..=self.random.index(5) / 4).map(|_| self.statement(walk, scope)).collect();
                 (
                     "PUT",
-                    format!("{}/policies/p{id}", within(scope)),
+                    format!("{}/policies/p{id}", scope_path(scope)),
                     json!({"text": statements.join(" ")}),
                 )
             }
@@ -354,9 +354,9 @@ impl Ground {
     /// Deletes all policies, because a policy left by one random walk could grant permissions in
     /// the next.
     async fn clear(&self) {
-        for scope in POLICY_SCOPES.map(within) {
+        for scope in POLICY_SCOPES.map(scope_path) {
             let listed = self.root.call(&format!("GET {scope}/policies")).await.ok();
-            for id in each(&listed["policies"], "id") {
+            for id in field_values(&listed["policies"], "id") {
                 self.root.call(&format!("DELETE {scope}/policies/{id}")).await.ok();
             }
         }
@@ -377,12 +377,12 @@ impl Ground {
 
 impl Walk {
     /// Records the credential or resource that a successful call created.
-    fn take(&mut self, step: Step, path: &str, who: &Person, answer: &Answer) {
+    fn record(&mut self, step: Step, path: &str, who: &TestCaller, answer: &TestResponse) {
         let made = &answer.body;
         let below = |field: &str| format!("{path}/{}", text(&made[field]));
         match step {
             Step::Token | Step::Child => {
-                let holder = who.holding(made);
+                let holder = who.with_token_from(made);
                 self.subjects.push(holder.principal.clone());
                 self.credentials.push(holder);
                 self.tokens.push(below("id"));
@@ -398,7 +398,7 @@ impl Walk {
                 self.logins.push(json!({"method": "machine", "secret": made["secret"]}));
                 self.deletable.push(below("id"));
             }
-            Step::Login => self.credentials.push(who.holding(made)),
+            Step::Login => self.credentials.push(who.with_token_from(made)),
             Step::Policy => self.deletable.push(path.into()),
             Step::Deletion => self.deletable.retain(|it| it != path),
             Step::Renewal => {}

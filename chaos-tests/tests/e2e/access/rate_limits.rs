@@ -3,14 +3,14 @@
 
 use std::time::Instant;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::issuer::Signer;
 use futures_util::{StreamExt, stream};
 use serde_json::json;
 use wire::Minting;
 
 use crate::e2e::support::audit::{each_entry, eventually};
-use crate::e2e::support::callers::{Person, one_node};
+use crate::e2e::support::callers::{TestCaller, one_node};
 use crate::e2e::support::{figure, size};
 
 const FAILURES: u64 = 20;
@@ -18,57 +18,60 @@ const DENIALS_A_SECOND: u64 = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_address_that_fails_must_wait_and_its_good_credentials_pass() {
-    let cluster = DevCluster::start(&Plan::default()).await;
-    let (root, signer) = (Person::first(&cluster), Signer::es256("https://corp.test"));
-    root.trust("corp", &signer.issuer()).await.ok();
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let (root, signer) = (TestCaller::root(&cluster), Signer::es256("https://corp.test"));
+    root.put_issuer("corp", &signer.issuer()).await.ok();
     root.machine("default", "robot").await;
-    let whoami = |who: &Person| who.call("GET /v1/auth/self");
+    let whoami = |who: &TestCaller| who.call("GET /v1/auth/self");
     for node in 0..3 {
         let address =
-            Person::from_address(&cluster, 10 + u8::try_from(node).unwrap()).await.at(node);
+            TestCaller::from_address(&cluster, 10 + u8::try_from(node).unwrap()).await.at(node);
         // Use a real token id with a wrong secret. The failures must not lock out the real token.
         let wrong = address.with_token(&format!("sr.{}.{}", root.id(), "A".repeat(43)));
         let (began, failures) = (Instant::now(), exhaust(&wrong).await);
         let refilled = began.elapsed().as_secs() + 1;
         assert!((FAILURES..=FAILURES + refilled).contains(&failures), "429 after {failures}");
 
-        whoami(&address).await.is("unauthenticated");
+        whoami(&address).await.assert_code("unauthenticated");
         whoami(&address.with_token(&cluster.token)).await.ok();
         for _ in 0..size("CHAOS_ROUNDS", 3) {
             // Create credentials through another node, so that the throttling node may not have
             // applied them yet.
             let maker = root.at((node + 1) % 3);
             exhaust(&wrong).await;
-            whoami(&address.holding(&maker.mint("default", &[]).await.ok())).await.ok();
+            whoami(&address.with_token_from(&maker.mint("default", &[]).await.ok())).await.ok();
             exhaust(&wrong).await;
             let secret = maker.secret("default", "robot").await.ok();
             let session =
                 address.login(json!({"method": "machine", "secret": secret["secret"]})).await;
-            whoami(&address.holding(&session.ok())).await.ok();
+            whoami(&address.with_token_from(&session.ok())).await.ok();
             exhaust(&wrong).await;
-            whoami(&address.bearing(&signer.jwt("ann"), "")).await.ok();
+            whoami(&address.with_bearer(&signer.jwt("ann"), "")).await.ok();
         }
-        let neighbour = Person::from_address(&cluster, 20).await.at(node);
-        whoami(&neighbour.bearing("sr.unknown", "")).await.is("unauthenticated");
-        eventually("it may fail again", async || whoami(&wrong).await.word() == "unauthenticated")
+        let neighbour = TestCaller::from_address(&cluster, 20).await.at(node);
+        whoami(&neighbour.with_bearer("sr.unknown", "")).await.assert_code("unauthenticated");
+        eventually("it may fail again", async || whoami(&wrong).await.code() == "unauthenticated")
             .await;
     }
 
-    let address = Person::from_address(&cluster, 30).await;
+    let address = TestCaller::from_address(&cluster, 30).await;
     let login = || address.login(json!({"method": "machine", "secret": "srm.0.wrong"}));
     let answers: Vec<_> =
         stream::iter(0..3 * FAILURES).map(|_| login()).buffered(4).collect().await;
-    answers[0].is("unauthenticated");
-    assert!(answers.iter().any(|it| it.word() == "rate_limited"), "logins fail without a limit");
+    answers[0].assert_code("unauthenticated");
+    assert!(answers.iter().any(|it| it.code() == "rate_limited"), "logins fail without a limit");
 }
 
 /// Sends a bad credential until it is throttled, and returns the number of 401 responses before
 /// that.
-async fn exhaust(wrong: &Person) -> u64 {
+async fn exhaust(wrong: &TestCaller) -> u64 {
     for failures in 0..10 * FAILURES {
         let answer = wrong.call("GET /v1/auth/self").await;
-        if answer.word() != "unauthenticated" {
-            assert!(answer.is("rate_limited").header("retry-after").parse::<u32>().unwrap() >= 1);
+        if answer.code() != "unauthenticated" {
+            assert!(
+                answer.assert_code("rate_limited").header("retry-after").parse::<u32>().unwrap()
+                    >= 1
+            );
             return failures;
         }
     }
@@ -78,7 +81,7 @@ async fn exhaust(wrong: &Person) -> u64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flood_of_denials_stays_403_and_is_counted() {
     let cluster = one_node(Minting::Within).await;
-    let root = Person::first(&cluster);
+    let root = TestCaller::root(&cluster);
     root.namespace("default").await;
     let (officer, quiet) =
         (root.token("default", &["officer"]).await, root.token("default", &[]).await);
@@ -86,11 +89,14 @@ async fn a_flood_of_denials_stays_403_and_is_counted() {
     let asked =
         stream::iter(0..denials).map(|_| officer.encrypt("default", "k")).buffer_unordered(64);
     let with_receipt = asked.fold(0, async |count, answer| {
-        count + u64::from(answer.is("forbidden").response.head().leaf.is_some())
+        count + u64::from(answer.assert_code("forbidden").response.head().leaf.is_some())
     });
     let with_receipt = with_receipt.await;
     officer.call("POST /v1/keys/k/rotate").await.ok();
-    assert_eq!(root.leaf_of(&quiet.encrypt("default", "k").await).await.principal, quiet.principal);
+    assert_eq!(
+        root.audit_record(&quiet.encrypt("default", "k").await).await.principal,
+        quiet.principal
+    );
     let seconds = began.elapsed().as_secs() + 2;
 
     // Returns the number of individual denial records, the number of summary records, and the total

@@ -7,9 +7,9 @@ use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
 use chaos_tests::issuer::{Authority, Name, Provider, Signer, now};
-use chaos_tests::joining_node::{run, said};
+use chaos_tests::joining_node::{output_text, run};
 use serde_json::json;
 use tokio::process::Command;
 
@@ -18,16 +18,16 @@ const DEVELOPERS: &str = include_str!("../../../../docs/getting-started/develope
 const KUBERNETES: &str = "https://kubernetes.default.svc.cluster.local";
 
 /// A cluster and a working directory for running shell scripts and storing login sessions.
-struct Desk {
+struct ShellFixture {
     cluster: DevCluster,
     folder: tempfile::TempDir,
 }
 
-impl Desk {
+impl ShellFixture {
     async fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         symlink(binary(), folder.path().join("strongroom")).unwrap();
-        Self { cluster: DevCluster::start(&Plan::default()).await, folder }
+        Self { cluster: DevCluster::start(&ClusterOptions::default()).await, folder }
     }
 
     fn write(&self, name: &str, text: impl AsRef<[u8]>) {
@@ -36,15 +36,15 @@ impl Desk {
 
     /// Runs a script with the bootstrap token, checks its exit code and returns its output.
     async fn admin(&self, script: &str, code: i32) -> String {
-        self.typed(&self.cluster.token, script, code).await
+        self.run_script(&self.cluster.token, script, code).await
     }
 
     /// Runs a script without a token, so that commands use the saved login session, if any.
     async fn caller(&self, script: &str, code: i32) -> String {
-        self.typed("", script, code).await
+        self.run_script("", script, code).await
     }
 
-    async fn typed(&self, token: &str, script: &str, code: i32) -> String {
+    async fn run_script(&self, token: &str, script: &str, code: i32) -> String {
         let here: &Path = self.folder.path();
         let addresses: Vec<_> = self.cluster.nodes.iter().map(|it| it.address.as_str()).collect();
         let mut shell = Command::new("bash");
@@ -55,7 +55,7 @@ impl Desk {
             .env("STRONGROOM_ADDR", addresses.join(","))
             .env("STRONGROOM_CACERT", &self.cluster.ca);
         let output = run(shell.env("OPERATOR", &self.cluster.operator_key)).await;
-        let said = said(&output);
+        let said = output_text(&output);
         println!("$ {script}\n{said}");
         assert_eq!(output.status.code(), Some(code), "{script}\n{said}");
         said
@@ -68,7 +68,7 @@ fn blocks<'a>(text: &'a str, language: &str) -> Vec<&'a str> {
 }
 
 #[track_caller]
-fn shows(said: &str, expected: &[&str]) {
+fn assert_contains_all(said: &str, expected: &[&str]) {
     let said = said.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
     for expected in expected {
         assert!(said.contains(expected), "nothing shows {expected:?}:\n{said}");
@@ -77,12 +77,13 @@ fn shows(said: &str, expected: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_recipe_permits_its_purpose_and_no_more() {
-    let (desk, provider) = (Desk::new().await, Provider::start().await);
+    let (fixture, provider) = (ShellFixture::new().await, Provider::start().await);
     let (corp, kubernetes) = (Signer::es256(&provider.url), Signer::es256(KUBERNETES));
     provider.publish(&[&corp]);
-    desk.write("k8s.json", json!({"keys": [kubernetes.jwk()]}).to_string());
-    desk.write("discovery.json", json!({"issuer": KUBERNETES, "jwks_uri": "unused"}).to_string());
-    desk.write("pod.jwt", kubernetes.jwt("system:serviceaccount:shop:checkout"));
+    fixture.write("k8s.json", json!({"keys": [kubernetes.jwk()]}).to_string());
+    fixture
+        .write("discovery.json", json!({"issuer": KUBERNETES, "jwks_uri": "unused"}).to_string());
+    fixture.write("pod.jwt", kubernetes.jwt("system:serviceaccount:shop:checkout"));
     // Replace the manual's identity provider, browser and `kubectl` with local mocks.
     let page = PAGE
         .replace("https://id.example", &provider.url)
@@ -109,124 +110,153 @@ async fn each_recipe_permits_its_purpose_and_no_more() {
     assert_eq!(recipes[1..].len(), expected.len());
     // The minimum roles that the manual says each recipe's setup needs.
     let typists = ["admin,officer,user", "admin", "admin", "admin", "admin,auditor"];
-    desk.admin("strongroom cluster settings --minting within --operator-key $OPERATOR", 0).await;
+    fixture.admin("strongroom cluster settings --minting within --operator-key $OPERATOR", 0).await;
     for ((recipe, (person, shown, denied)), roles) in recipes[1..].iter().zip(expected).zip(typists)
     {
         if let Some((name, group)) = person {
-            desk.write("person.jwt", corp.jwt_with(name, &json!({"groups": [group]})));
+            fixture.write("person.jwt", corp.jwt_with(name, &json!({"groups": [group]})));
         }
         let [setup, usage] = blocks(recipe, "sh")[..] else { panic!("it has two parts: {recipe}") };
         let typist = format!("strongroom token create typist --role {roles} --ttl 60d -o name");
-        desk.admin(&format!("STRONGROOM_TOKEN=$({typist})\n{setup}"), 0).await;
+        fixture.admin(&format!("STRONGROOM_TOKEN=$({typist})\n{setup}"), 0).await;
         let (permitted, refused) = usage.trim_end().rsplit_once('\n').unwrap();
-        let said = desk.caller(&format!("{permitted}\necho; echo THEN >&2\n{refused}"), 2).await;
-        shows(&said, shown);
+        let said = fixture.caller(&format!("{permitted}\necho; echo THEN >&2\n{refused}"), 2).await;
+        assert_contains_all(&said, shown);
         let (_, refusal) = said.split_once("THEN").expect("only the last command fails");
-        shows(refusal, &["error: forbidden", denied]);
+        assert_contains_all(refusal, &["error: forbidden", denied]);
     }
 
-    desk.write("page.cedar", blocks(PAGE, "cedar").concat());
-    desk.admin("strongroom key create gold --label tier=gold", 0).await;
-    desk.admin("echo a | strongroom encrypt --key gold > gold.sealed", 0).await;
-    let tried = desk.admin("strongroom policy test --put gold=page.cedar --since 7d", 0).await;
-    shows(&tried, &["make_data_key gold allow deny"]);
-    desk.admin("strongroom policy put gold page.cedar", 0).await;
-    desk.admin("strongroom policy show gold --text | cmp - page.cedar", 0).await;
-    desk.admin("strongroom decrypt gold.sealed", 2).await;
+    fixture.write("page.cedar", blocks(PAGE, "cedar").concat());
+    fixture.admin("strongroom key create gold --label tier=gold", 0).await;
+    fixture.admin("echo a | strongroom encrypt --key gold > gold.sealed", 0).await;
+    let tried = fixture.admin("strongroom policy test --put gold=page.cedar --since 7d", 0).await;
+    assert_contains_all(&tried, &["make_data_key gold allow deny"]);
+    fixture.admin("strongroom policy put gold page.cedar", 0).await;
+    fixture.admin("strongroom policy show gold --text | cmp - page.cedar", 0).await;
+    fixture.admin("strongroom decrypt gold.sealed", 2).await;
     let explain = "strongroom explain decrypt --key gold --check --source";
-    desk.admin(&format!("{explain} 10.2.0.7"), 0).await;
-    shows(&desk.admin(&format!("{explain} 10.3.0.7"), 2).await, &["decision deny", "gold forbid"]);
+    fixture.admin(&format!("{explain} 10.2.0.7"), 0).await;
+    assert_contains_all(
+        &fixture.admin(&format!("{explain} 10.3.0.7"), 2).await,
+        &["decision deny", "gold forbid"],
+    );
     let support = format!(
         "{explain} 10.2.0.7 --principal user:corp/eve --group group:corp/support --aad tenant-17/a"
     );
-    desk.admin(&format!("{support} --now 2030-01-01T17:59:00Z"), 0).await;
-    desk.admin(&format!("{support} --now 2030-01-01T18:00:00Z"), 2).await;
+    fixture.admin(&format!("{support} --now 2030-01-01T17:59:00Z"), 0).await;
+    fixture.admin(&format!("{support} --now 2030-01-01T18:00:00Z"), 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_commands_about_access_say_what_they_did() {
-    let desk = Desk::new().await;
-    a_session_is_kept_and_ends(&desk).await;
-    a_tenant_works_in_its_namespace(&desk).await;
+    let fixture = ShellFixture::new().await;
+    a_session_is_kept_and_ends(&fixture).await;
+    a_tenant_works_in_its_namespace(&fixture).await;
 
-    desk.write("wrong.cedar", "permit(principal,\n  action == Action::\"encrpt\", resource);\n");
-    let wrong = desk.admin("strongroom policy put wrong wrong.cedar", 2).await;
-    shows(&wrong, &["invalid_policy", "wrong.cedar:2:", "^"]);
-    shows(&desk.admin("strongroom policy schema", 0).await, &["entity Key in [Namespace]"]);
+    fixture.write("wrong.cedar", "permit(principal,\n  action == Action::\"encrpt\", resource);\n");
+    let wrong = fixture.admin("strongroom policy put wrong wrong.cedar", 2).await;
+    assert_contains_all(&wrong, &["invalid_policy", "wrong.cedar:2:", "^"]);
+    assert_contains_all(
+        &fixture.admin("strongroom policy schema", 0).await,
+        &["entity Key in [Namespace]"],
+    );
 
     let (open, frozen) = ("minting is open", "these namespaces are frozen: shop");
-    desk.admin("strongroom namespace freeze shop", 0).await;
-    shows(&desk.admin("strongroom status", 0).await, &[open, "the bootstrap token", frozen]);
+    fixture.admin("strongroom namespace freeze shop", 0).await;
+    assert_contains_all(
+        &fixture.admin("strongroom status", 0).await,
+        &[open, "the bootstrap token", frozen],
+    );
     let within = "strongroom cluster settings --minting within";
-    desk.admin(within, 2).await;
-    shows(
-        &desk.admin(&format!("{within} --operator-key $OPERATOR"), 0).await,
+    fixture.admin(within, 2).await;
+    assert_contains_all(
+        &fixture.admin(&format!("{within} --operator-key $OPERATOR"), 0).await,
         &["minting within", "made under `open` stay"],
     );
-    assert!(!desk.admin("strongroom status", 0).await.contains(open));
-    desk.admin("strongroom token create ada --role admin --ttl never -o name > ada", 0).await;
-    shows(&desk.admin("strongroom token list", 0).await, &[" ada admin "]);
+    assert!(!fixture.admin("strongroom status", 0).await.contains(open));
+    fixture.admin("strongroom token create ada --role admin --ttl never -o name > ada", 0).await;
+    assert_contains_all(&fixture.admin("strongroom token list", 0).await, &[" ada admin "]);
     // An admin who may not read the cluster's status still sees the access control warnings.
-    shows(&desk.admin("strongroom status --token-file ada", 0).await, &[frozen, "\"ada\""]);
-    desk.admin("strongroom token create more --role user --token-file ada", 2).await;
-    desk.admin("strongroom namespace thaw shop --token-file ada", 0).await;
-    desk.admin("strongroom namespace create gone; strongroom namespace delete gone", 0).await;
-    assert_eq!(desk.admin("strongroom namespace list -o name", 0).await.trim(), "default\nshop");
+    assert_contains_all(
+        &fixture.admin("strongroom status --token-file ada", 0).await,
+        &[frozen, "\"ada\""],
+    );
+    fixture.admin("strongroom token create more --role user --token-file ada", 2).await;
+    fixture.admin("strongroom namespace thaw shop --token-file ada", 0).await;
+    fixture.admin("strongroom namespace create gone; strongroom namespace delete gone", 0).await;
+    assert_eq!(fixture.admin("strongroom namespace list -o name", 0).await.trim(), "default\nshop");
 }
 
-async fn a_session_is_kept_and_ends(desk: &Desk) {
+async fn a_session_is_kept_and_ends(fixture: &ShellFixture) {
     let signer = Signer::es256("https://id.example");
-    desk.write("issuer.json", serde_json::to_vec(&signer.issuer()).unwrap());
-    desk.write("ann.jwt", signer.jwt("ann") + "\r\n");
-    desk.admin("strongroom issuer put corp --file issuer.json; strongroom issuer list", 0).await;
+    fixture.write("issuer.json", serde_json::to_vec(&signer.issuer()).unwrap());
+    fixture.write("ann.jwt", signer.jwt("ann") + "\r\n");
+    fixture.admin("strongroom issuer put corp --file issuer.json; strongroom issuer list", 0).await;
     let login = "strongroom login --jwt-file ann.jwt";
-    let said = desk.admin(&format!("{login} -o json; strongroom whoami -o name"), 0).await;
-    shows(&said, &["commands use STRONGROOM_TOKEN", "\ntoken:"]);
+    let said = fixture.admin(&format!("{login} -o json; strongroom whoami -o name"), 0).await;
+    assert_contains_all(&said, &["commands use STRONGROOM_TOKEN", "\ntoken:"]);
     assert!(!said.contains("sr."), "{said}");
-    let file = desk.folder.path().join("run/strongroom/session.json");
+    let file = fixture.folder.path().join("run/strongroom/session.json");
     assert_eq!(fs::metadata(&file).unwrap().mode() & 0o777, 0o600);
-    shows(&desk.caller("strongroom whoami", 0).await, &["user:corp/ann", "no role"]);
-    shows(&desk.admin("strongroom token list --sessions", 0).await, &["user:corp/ann"]);
+    assert_contains_all(
+        &fixture.caller("strongroom whoami", 0).await,
+        &["user:corp/ann", "no role"],
+    );
+    assert_contains_all(
+        &fixture.admin("strongroom token list --sessions", 0).await,
+        &["user:corp/ann"],
+    );
 
     // A session created with one node's address is not sent to the other addresses.
-    let one = &desk.cluster.nodes[0].address;
-    desk.caller(&format!("{login} --addr {one}; strongroom whoami --addr {one}"), 0).await;
-    shows(&desk.caller("strongroom whoami", 2).await, &["tip: set STRONGROOM_TOKEN"]);
-    desk.caller(&format!("{login}; cp run/strongroom/session.json copy; strongroom logout"), 0)
+    let one = &fixture.cluster.nodes[0].address;
+    fixture.caller(&format!("{login} --addr {one}; strongroom whoami --addr {one}"), 0).await;
+    assert_contains_all(
+        &fixture.caller("strongroom whoami", 2).await,
+        &["tip: set STRONGROOM_TOKEN"],
+    );
+    fixture
+        .caller(&format!("{login}; cp run/strongroom/session.json copy; strongroom logout"), 0)
         .await;
     assert!(!file.exists());
-    let ended = desk.caller("cp -p copy run/strongroom/session.json; strongroom whoami", 2).await;
-    shows(&ended, &["the session of user:corp/ann was ended", "strongroom login"]);
+    let ended =
+        fixture.caller("cp -p copy run/strongroom/session.json; strongroom whoami", 2).await;
+    assert_contains_all(&ended, &["the session of user:corp/ann was ended", "strongroom login"]);
 
     let waits = format!("{login} --ttl 1s; while strongroom whoami; do sleep 0.2; done");
-    shows(&desk.caller(&waits, 0).await, &["the session of user:corp/ann expired at"]);
-    desk.admin(&format!("{login}; strongroom credential refuse ann.jwt"), 0).await;
-    desk.caller("strongroom whoami", 2).await;
-    shows(&desk.caller(login, 2).await, &["the cluster rejected the login"]);
-    shows(&desk.caller("strongroom logout", 0).await, &["had ended already"]);
-    desk.admin("strongroom issuer delete corp", 0).await;
+    assert_contains_all(
+        &fixture.caller(&waits, 0).await,
+        &["the session of user:corp/ann expired at"],
+    );
+    fixture.admin(&format!("{login}; strongroom credential refuse ann.jwt"), 0).await;
+    fixture.caller("strongroom whoami", 2).await;
+    assert_contains_all(&fixture.caller(login, 2).await, &["the cluster rejected the login"]);
+    assert_contains_all(&fixture.caller("strongroom logout", 0).await, &["had ended already"]);
+    fixture.admin("strongroom issuer delete corp", 0).await;
 }
 
-async fn a_tenant_works_in_its_namespace(desk: &Desk) {
+async fn a_tenant_works_in_its_namespace(fixture: &ShellFixture) {
     let made = "strongroom namespace create shop --quota keys=1 --label team=a
         strongroom token create t --namespace shop --role officer,user,auditor,admin --ttl 1h -o name > t";
-    desk.admin(made, 0).await;
+    fixture.admin(made, 0).await;
     let tenant = async |script: &str, code| {
         let before = "export STRONGROOM_NAMESPACE=shop STRONGROOM_TOKEN=$(cat t)";
-        desk.caller(&format!("{before}\n{script}"), code).await
+        fixture.caller(&format!("{before}\n{script}"), code).await
     };
     let renews = "strongroom key create k; echo a | strongroom encrypt --key k > k.sealed
         strongroom key rotate k; strongroom reencrypt k.sealed; strongroom key disable k --version 1
         strongroom decrypt k.sealed";
     tenant(renews, 0).await;
-    desk.admin("strongroom decrypt k.sealed", 2).await;
-    shows(&tenant("strongroom key create l", 2).await, &["quota_exceeded"]);
-    let raised = desk.admin("strongroom namespace update shop --quota keys=2", 0).await;
-    shows(&raised, &["keys 1 2", "team=a"]);
+    fixture.admin("strongroom decrypt k.sealed", 2).await;
+    assert_contains_all(&tenant("strongroom key create l", 2).await, &["quota_exceeded"]);
+    let raised = fixture.admin("strongroom namespace update shop --quota keys=2", 0).await;
+    assert_contains_all(&raised, &["keys 1 2", "team=a"]);
     let tail = "strongroom audit tail > tail & trap \"kill $!\" EXIT
         until grep -q rotate_key tail; do strongroom key rotate k > /dev/null; kill -0 $!; done";
     assert!(!tenant(tail, 0).await.contains("pruned"));
-    shows(&tenant("strongroom key update k --policy-only", 0).await, &["policy only true"]);
+    assert_contains_all(
+        &tenant("strongroom key update k --policy-only", 0).await,
+        &["policy only true"],
+    );
     tenant("strongroom decrypt k.sealed", 2).await;
 
     let machine = "strongroom machine create m --source 127.0.0.0/8
@@ -234,7 +264,7 @@ async fn a_tenant_works_in_its_namespace(desk: &Desk) {
         strongroom machine secret create m --uses 2 | strongroom login --machine --print-token
         strongroom machine secret revoke m $(strongroom machine show m | tail -1 | cut -d' ' -f1)
         strongroom machine revoke m";
-    shows(&tenant(machine, 0).await, &["token sr.", "revoked m"]);
+    assert_contains_all(&tenant(machine, 0).await, &["token sr.", "revoked m"]);
     let tokens = "strongroom token create c --child --role user --ttl 10m -o name > c
         strongroom random 1 --token-file c; strongroom token renew t; strongroom token renew --self
         strongroom token revoke --self";
@@ -243,33 +273,33 @@ async fn a_tenant_works_in_its_namespace(desk: &Desk) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_newcomer_is_told_what_to_try() {
-    let desk = Desk::new().await;
+async fn access_errors_suggest_next_steps() {
+    let fixture = ShellFixture::new().await;
     let setup = "strongroom namespace create shop; strongroom key create k --namespace shop
         strongroom token create t --namespace shop --role officer,user,admin --ttl 1h -o name > t";
-    desk.admin(setup, 0).await;
-    refusals_name_the_place(&desk).await;
-    a_revocation_says_what_stays(&desk).await;
-    a_ca_is_refused_where_it_is_shown(&desk).await;
-    a_lockout_is_told(&desk).await;
+    fixture.admin(setup, 0).await;
+    errors_name_the_scope(&fixture).await;
+    a_revocation_says_what_stays(&fixture).await;
+    a_ca_is_refused_where_it_is_shown(&fixture).await;
+    a_lockout_is_reported(&fixture).await;
 
     let in_http = |heading| blocks(DEVELOPERS.split_once(heading).unwrap().1, "sh")[0];
     let http = [in_http("## The first request"), in_http("## Access over HTTP")].concat();
     if Command::new("curl").arg("--version").output().await.is_ok() {
         let answers = [r#""role":"user""#, r#""id":"no-signing""#, r#""token":"sr."#];
         let typed = format!("STRONGROOM_ADDR=https://$STRONGROOM_ADDR\n{http}");
-        shows(&desk.admin(&typed, 0).await, &answers);
+        assert_contains_all(&fixture.admin(&typed, 0).await, &answers);
     }
 
-    let config = desk.cluster.nodes[0].config.display();
+    let config = fixture.cluster.nodes[0].config.display();
     let recover = format!(
         "strongroom recover-access --config {config} --operator-key $OPERATOR --change r.json"
     );
-    desk.admin(&format!("{recover} > /dev/null"), 0).await;
-    shows(&desk.admin(&recover, 1).await, &["may have been used already"]);
+    fixture.admin(&format!("{recover} > /dev/null"), 0).await;
+    assert_contains_all(&fixture.admin(&recover, 1).await, &["may have been used already"]);
 }
 
-async fn refusals_name_the_place(desk: &Desk) {
+async fn errors_name_the_scope(fixture: &ShellFixture) {
     let id = "0".repeat(32);
     let in_default = "looked for in the namespace default only: see --namespace";
     for (command, code, told) in [
@@ -296,80 +326,98 @@ async fn refusals_name_the_place(desk: &Desk) {
         ("audit search --action decrpyt", 0, "no action \"decrpyt\""),
         ("audit search --action create_key --since 7d", 0, "create_key k"),
     ] {
-        shows(&desk.admin(&format!("strongroom {command}"), code).await, &[told]);
+        assert_contains_all(&fixture.admin(&format!("strongroom {command}"), code).await, &[told]);
     }
-    assert!(!desk.admin("strongroom audit search --action sign", 0).await.contains("warning"));
+    assert!(!fixture.admin("strongroom audit search --action sign", 0).await.contains("warning"));
     let again = "strongroom namespace create x; strongroom namespace delete x; strongroom namespace create x";
-    shows(&desk.admin(again, 2).await, &["stay taken"]);
-    assert!(!desk.admin("strongroom namespace create shop", 2).await.contains("tip"));
+    assert_contains_all(&fixture.admin(again, 2).await, &["stay taken"]);
+    assert!(!fixture.admin("strongroom namespace create shop", 2).await.contains("tip"));
 }
 
-async fn a_revocation_says_what_stays(desk: &Desk) {
+async fn a_revocation_says_what_stays(fixture: &ShellFixture) {
     let signer = Signer::es256("https://id.example");
-    desk.write("keys.json", json!({"keys": [signer.jwk()]}).to_string());
-    desk.write("ann.jwt", signer.jwt_with("ann", &json!({"iat": now() - 300})));
+    fixture.write("keys.json", json!({"keys": [signer.jwk()]}).to_string());
+    fixture.write("ann.jwt", signer.jwt_with("ann", &json!({"iat": now() - 300})));
     let put = "strongroom issuer put corp --url https://id.example --audience strongroom --keys-file keys.json";
     let first = format!("{put} --groups-claim groups; {put} --groups-claim groups");
-    assert!(!desk.admin(&first, 0).await.contains("replaced"));
+    assert!(!fixture.admin(&first, 0).await.contains("replaced"));
     let changes = ["its sessions have ended", "groups.claim: gone", "max_age: now \"1m\", was"];
-    shows(&desk.admin(&format!("{put} --max-age 1m"), 0).await, &changes);
+    assert_contains_all(&fixture.admin(&format!("{put} --max-age 1m"), 0).await, &changes);
     for shown in ["login --jwt-file", "whoami --token-file"] {
-        let refused = desk.caller(&format!("strongroom {shown} ann.jwt"), 2).await;
-        shows(&refused, &["--max-age", "64 groups", "issuer check"]);
+        let refused = fixture.caller(&format!("strongroom {shown} ann.jwt"), 2).await;
+        assert_contains_all(&refused, &["--max-age", "64 groups", "issuer check"]);
     }
 
     let bind = "strongroom binding create user:corp/ann --role admin --namespace shop";
-    desk.admin(&format!("{put}; {bind}"), 0).await;
+    fixture.admin(&format!("{put}; {bind}"), 0).await;
     let made = "export STRONGROOM_TOKEN=$(cat ann.jwt) STRONGROOM_NAMESPACE=shop
         strongroom token create hers --role user --ttl 1h -o name > hers
         strongroom machine create robot
         strongroom machine secret create robot | strongroom login --machine --print-token -o name > robot
         strongroom machine list --token-file robot || true";
-    desk.caller(made, 0).await;
+    fixture.caller(made, 0).await;
     let search = "strongroom audit search --namespace shop --principal machine:robot";
-    shows(&desk.admin(search, 0).await, &["list_machines"]);
+    assert_contains_all(&fixture.admin(search, 0).await, &["list_machines"]);
     let typo = "check the name";
-    shows(&desk.admin("strongroom principal revoke user:corp/Ann", 0).await, &[typo]);
-    let told = desk.admin("strongroom principal revoke user:corp/ann", 0).await;
+    assert_contains_all(
+        &fixture.admin("strongroom principal revoke user:corp/Ann", 0).await,
+        &[typo],
+    );
+    let told = fixture.admin("strongroom principal revoke user:corp/ann", 0).await;
     let commands: Vec<_> = told.lines().filter(|line| line.starts_with("  strongroom ")).collect();
     assert!(commands.len() == 2 && !told.contains(typo), "{told}");
-    desk.caller("strongroom whoami --token-file hers", 0).await;
-    let token = desk.admin("strongroom principal revoke token:$(cut -d. -f2 hers)", 0).await;
-    shows(&token, &["`strongroom token revoke "]);
-    shows(&desk.admin(&commands.join("\n"), 0).await, &["revoked robot"]);
-    shows(&desk.admin("strongroom principal revoke user:corp/ann", 0).await, &["none was found"]);
-    shows(&desk.admin("strongroom issuer delete corp", 0).await, &["next issuer of this name"]);
+    fixture.caller("strongroom whoami --token-file hers", 0).await;
+    let token = fixture.admin("strongroom principal revoke token:$(cut -d. -f2 hers)", 0).await;
+    assert_contains_all(&token, &["`strongroom token revoke "]);
+    assert_contains_all(&fixture.admin(&commands.join("\n"), 0).await, &["revoked robot"]);
+    assert_contains_all(
+        &fixture.admin("strongroom principal revoke user:corp/ann", 0).await,
+        &["none was found"],
+    );
+    assert_contains_all(
+        &fixture.admin("strongroom issuer delete corp", 0).await,
+        &["next issuer of this name"],
+    );
 }
 
-async fn a_ca_is_refused_where_it_is_shown(desk: &Desk) {
+async fn a_ca_is_refused_where_it_is_shown(fixture: &ShellFixture) {
     let root = Authority::new("root");
     let client = root.intermediate("team").certificate(&[Name::Uri("spiffe://corp/app")]);
-    desk.write("root.pem", &root.root_pem);
-    desk.write("chain.pem", &client.chain_pem);
-    desk.write("key.pem", &client.key_pem);
-    desk.write("team.pem", &client.chain_pem[client.chain_pem.rfind("-----BEGIN").unwrap()..]);
-    desk.admin("strongroom issuer put pki --roots-file root.pem", 0).await;
+    fixture.write("root.pem", &root.root_pem);
+    fixture.write("chain.pem", &client.chain_pem);
+    fixture.write("key.pem", &client.key_pem);
+    fixture.write("team.pem", &client.chain_pem[client.chain_pem.rfind("-----BEGIN").unwrap()..]);
+    fixture.admin("strongroom issuer put pki --roots-file root.pem", 0).await;
     let whoami = "strongroom whoami --client-cert chain.pem --client-key key.pem";
-    shows(&desk.admin(whoami, 0).await, &["use STRONGROOM_TOKEN, and not the client certificate"]);
-    shows(&desk.admin("strongroom credential refuse root.pem", 1).await, &["root CA"]);
-    assert!(!desk.caller(whoami, 0).await.contains("warning"));
-    shows(
-        &desk.admin("strongroom credential refuse team.pem", 0).await,
+    assert_contains_all(
+        &fixture.admin(whoami, 0).await,
+        &["use STRONGROOM_TOKEN, and not the client certificate"],
+    );
+    assert_contains_all(
+        &fixture.admin("strongroom credential refuse root.pem", 1).await,
+        &["root CA"],
+    );
+    assert!(!fixture.caller(whoami, 0).await.contains("warning"));
+    assert_contains_all(
+        &fixture.admin("strongroom credential refuse team.pem", 0).await,
         &["chains that contain it"],
     );
     for command in [whoami, &whoami.replace("whoami", "login --certificate")] {
-        let refused = desk.caller(command, 2).await;
-        shows(&refused, &["--subject-from", "key usage", "issuer check"]);
+        let refused = fixture.caller(command, 2).await;
+        assert_contains_all(&refused, &["--subject-from", "key usage", "issuer check"]);
         assert!(!refused.contains("STRONGROOM_TOKEN"), "{refused}");
     }
 }
 
-async fn a_lockout_is_told(desk: &Desk) {
+async fn a_lockout_is_reported(fixture: &ShellFixture) {
     let tenant = async |script: &str| {
         let before = "export STRONGROOM_NAMESPACE=shop STRONGROOM_TOKEN=$(cat t)";
-        desk.caller(&format!("{before}\n{script}"), 0).await
+        fixture.caller(&format!("{before}\n{script}"), 0).await
     };
-    shows(&tenant("strongroom key update k --policy-only").await, &["nobody can use or change it"]);
+    assert_contains_all(
+        &tenant("strongroom key update k --policy-only").await,
+        &["nobody can use or change it"],
+    );
     let usable = "echo 'permit(principal, action, resource);' | strongroom policy put all - --key k
         strongroom key update k --policy-only";
     assert!(!tenant(usable).await.contains("warning"));
@@ -383,9 +431,9 @@ async fn a_lockout_is_told(desk: &Desk) {
     ] {
         assert!(!tenant(&(put(harmless) + "strongroom policy delete p")).await.contains("warning"));
     }
-    shows(
+    assert_contains_all(
         &tenant(&put("action, resource)")).await,
         &["locked yourself out", "an admin of the cluster"],
     );
-    desk.admin("strongroom policy delete p --namespace shop", 0).await;
+    fixture.admin("strongroom policy delete p --namespace shop", 0).await;
 }

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::issuer::{Authority, Name, Signer, now, sha256};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use wire::{SubjectSource, Time};
 
 use crate::e2e::support::audit::{await_copies, each_entry};
-use crate::e2e::support::callers::{CLUSTER, Person, statement, text, within};
+use crate::e2e::support::callers::{CLUSTER, TestCaller, scope_path, statement, text};
 use crate::e2e::support::{clients, figure, size, until};
 
 const LIMIT: Duration = Duration::from_mins(1);
@@ -48,7 +48,7 @@ const WAYS: [Way; 11] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_released_behind_a_revocation_of_access() {
-    let cluster = DevCluster::start(&Plan::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let (rounds, mut revoked) = (size("CHAOS_ROUNDS", 2 * WAYS.len()), BTreeMap::new());
     let (mut after, mut pauses) = (0, 0);
     for number in 0..rounds {
@@ -66,14 +66,14 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
             cluster.pause(leader);
             node = cluster.leader_among(&[(leader + 1) % 3, (leader + 2) % 3]).await;
         }
-        let answer = Person::first(&cluster).at(node).ask(&call, body).await;
+        let answer = TestCaller::root(&cluster).at(node).send(&call, body).await;
         let acknowledged = Instant::now();
-        revoked.insert(holder.principal.clone(), (answer.is("ok").leaf(), way));
+        revoked.insert(holder.principal.clone(), (answer.assert_code("ok").leaf(), way));
         if is_paused {
             let waiting = tokio::spawn(holder.at(leader).encrypt(&namespace, "k"));
             tokio::task::yield_now().await;
             cluster.resume(leader);
-            assert_ne!(waiting.await.unwrap().word(), "ok", "{way:?}: the old leader served it");
+            assert_ne!(waiting.await.unwrap().code(), "ok", "{way:?}: the old leader served it");
             pauses += 1;
         }
         let is_late = |call: &&Call| call.invoked > acknowledged;
@@ -108,7 +108,7 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
 
 /// A principal and a namespace of its own, so that nothing has to lift a revocation.
 struct Round {
-    holder: Person,
+    holder: TestCaller,
     namespace: String,
     revocation: (String, Value),
     refusal: &'static str,
@@ -118,8 +118,8 @@ impl Round {
     /// In every other pass through the ways, the holder has exchanged his credential for a session.
     async fn prepare(cluster: &DevCluster, number: usize) -> Self {
         let (way, pass) = (WAYS[number % WAYS.len()], number / WAYS.len());
-        let (root, name) = (Person::first(cluster), format!("r{number}"));
-        let here = within(&name);
+        let (root, name) = (TestCaller::root(cluster), format!("r{number}"));
+        let here = scope_path(&name);
         root.namespace(&name).await;
         let (signer, kept) =
             (Signer::es256("https://corp.test"), Signer::es256("https://corp.test"));
@@ -129,33 +129,39 @@ impl Round {
 
         let (mut holder, login) = if matches!(way, Way::CertificateRefused | Way::AuthorityReplaced)
         {
-            root.trust("pki", &authority.issuer(SubjectSource::Uri)).await.ok();
+            root.put_issuer("pki", &authority.issuer(SubjectSource::Uri)).await.ok();
             // A node asks for certificates once it knows of an issuer.
             cluster.await_caught_up().await;
             let key = certificate.key_pem.clone().into_bytes().into();
             let builder =
-                Person::builder(cluster).certificate_pem(certificate.chain_pem.clone(), key);
-            (Person::of(builder, &format!("service:pki/{uri}")), json!({"method": "certificate"}))
+                TestCaller::builder(cluster).certificate_pem(certificate.chain_pem.clone(), key);
+            (
+                TestCaller::new(builder, &format!("service:pki/{uri}")),
+                json!({"method": "certificate"}),
+            )
         } else {
             let mut issuer = signer.issuer();
             issuer.keys = Some(vec![signer.jwk(), kept.jwk()]);
-            root.trust("corp", &issuer).await.ok();
-            (root.bearing(&jwt, &format!("user:corp/{name}")), json!({"method": "jwt", "jwt": jwt}))
+            root.put_issuer("corp", &issuer).await.ok();
+            (
+                root.with_bearer(&jwt, &format!("user:corp/{name}")),
+                json!({"method": "jwt", "jwt": jwt}),
+            )
         };
         if way == Way::MachineRevoked {
             root.machine(&name, "robot").await;
             let secret = root.secret(&name, "robot").await.ok();
             let login = json!({"method": "machine", "secret": secret["secret"]});
-            holder = root.holding(&Person::nobody(cluster).login(login).await.ok());
+            holder = root.with_token_from(&TestCaller::anonymous(cluster).login(login).await.ok());
         } else if pass % 2 == 1 {
-            holder = root.holding(&holder.login(login).await.ok());
+            holder = root.with_token_from(&holder.login(login).await.ok());
         }
 
         let scope = [&name, &format!("{name}/keys/k"), CLUSTER][pass % 3].to_owned();
-        let policy = format!("{}/policies/rule", within(&scope));
+        let policy = format!("{}/policies/rule", scope_path(&scope));
         let rule = |effect| statement(effect, &holder.principal, "encrypt", "");
         let given = if way == Way::PermitDeleted {
-            root.put(&scope, "rule", &rule("permit")).await.ok()
+            root.put_policy(&scope, "rule", &rule("permit")).await.ok()
         } else if way == Way::GroupBindingDeleted {
             root.bind(&name, &format!("group:corp/{name}"), "user").await.ok()
         } else {
@@ -207,7 +213,7 @@ struct Callers {
 }
 
 impl Callers {
-    fn start(holder: &Person, namespace: &str) -> Self {
+    fn start(holder: &TestCaller, namespace: &str) -> Self {
         let count = clients(9) as usize;
         let calls = Arc::new(Mutex::new(Some((0..count).map(|_| Vec::new()).collect::<Vec<_>>())));
         let mut tasks = JoinSet::new();
@@ -218,7 +224,7 @@ impl Callers {
                 loop {
                     let invoked = Instant::now();
                     let call =
-                        Call { invoked, word: holder.encrypt(&namespace, "k").await.word().into() };
+                        Call { invoked, word: holder.encrypt(&namespace, "k").await.code().into() };
                     match &mut *calls.lock().unwrap() {
                         Some(calls) => calls[number].push(call),
                         None => return call,

@@ -6,15 +6,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use chaos_tests::dev_cluster::{Hsm, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, Hsm};
 use chaos_tests::workload::Load;
 use serde_json::Value;
 use tokio::net::TcpListener;
-use transport::{BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Refusal, Service};
+use transport::{
+    BoxFuture, Bytes, CancellationToken, Channel, PeerCaller, PeerRejection, Service, UploadBody,
+};
 
 use crate::e2e::operations::join::admit;
 use crate::e2e::support::audit::{
-    await_copies, eventually, small_segments, typed, uses, with_uses, within,
+    await_copies, encrypt_times, eventually, eventually_within, run_cli, small_segments,
+    start_with_encrypts,
 };
 use crate::e2e::support::faulty_member::FaultyMember;
 use crate::e2e::support::{figure, metric, size, until_status};
@@ -22,20 +25,24 @@ use crate::e2e::support::{figure, metric, size, until_status};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
     let (count, segment_leaves) = (size("CHAOS_USES", 3_000), size("CHAOS_SEGMENT", 256));
-    let mut cluster = with_uses(&Plan { nodes: 1, segment_leaves, ..Plan::default() }, 0).await;
-    typed(&cluster, "key create seldom", 0);
-    typed(&cluster, "data-key --key seldom", 0);
-    let (client, leaves) = (cluster.client(), uses(&cluster, count).await);
+    let mut cluster = start_with_encrypts(
+        &ClusterOptions { nodes: 1, segment_leaves, ..ClusterOptions::default() },
+        0,
+    )
+    .await;
+    run_cli(&cluster, "key create seldom", 0);
+    run_cli(&cluster, "data-key --key seldom", 0);
+    let (client, leaves) = (cluster.client(), encrypt_times(&cluster, count).await);
     figure("leaves", leaves);
     cluster.kill(0);
     let began = Instant::now();
     cluster.restart(0).await;
-    uses(&cluster, 1).await;
+    encrypt_times(&cluster, 1).await;
     figure("from a kill to the next use", format!("{:.2?}", began.elapsed()));
     for (key, which) in [("k", "newest"), ("seldom", "oldest")] {
         let began = Instant::now();
         assert!(
-            typed(&cluster, &format!("audit search --key {key} --outcome released --limit 1"), 0)
+            run_cli(&cluster, &format!("audit search --key {key} --outcome released --limit 1"), 0)
                 .contains(&format!("{key} v1"))
         );
         figure(
@@ -46,7 +53,7 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
 
     // Take two snapshots, because the Raft log is only purged up to the older one.
     let index = client.snapshot().await.unwrap().unwrap().index;
-    uses(&cluster, 1).await;
+    encrypt_times(&cluster, 1).await;
     client.snapshot().await.unwrap();
     eventually("a purge", async || {
         metric(&cluster, 0, "strongroom_raft_purged_index").await >= Some(index)
@@ -59,10 +66,10 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
     );
 
     let mut load = Load::storm(&cluster, 4, 8, 1);
-    let (newcomer, began) = (cluster.newcomer("n2").await, Instant::now());
+    let (newcomer, began) = (cluster.start_joining_node("n2").await, Instant::now());
     let id = admit(&cluster, &newcomer).await;
-    newcomer.becomes(&mut cluster, id);
-    within(Duration::from_mins(10), "two copies", async || {
+    newcomer.add_to_cluster(&mut cluster, id);
+    eventually_within(Duration::from_mins(10), "two copies", async || {
         client.audit().await.unwrap().copies == 2
     })
     .await;
@@ -75,31 +82,36 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
     );
     until_status(&cluster, "it is shown", Duration::from_secs(20), |it| it.audit_copies == Some(2))
         .await;
-    typed(&cluster, "audit export --tiles all", 0);
+    run_cli(&cluster, "audit export --tiles all", 0);
     let began = Instant::now();
-    assert!(typed(&cluster, "audit verify all", 0).contains("all of"));
+    assert!(run_cli(&cluster, "audit verify all", 0).contains("all of"));
     figure("`audit verify` of the joiner's tiles", format!("{:.1?}", began.elapsed()));
 }
 
 /// A peer's response with audit leaves: format byte, variant tag, and ranges of (first index,
 /// preceding Merkle tree, leaf bytes).
-type Leaves = (u8, u8, Vec<(u64, (u64, Vec<[u8; 32]>), Vec<u8>)>);
+type LeavesResponse = (u8, u8, Vec<(u64, (u64, Vec<[u8; 32]>), Vec<u8>)>);
 
 /// A malicious member that answers requests for audit leaves with node 2's response, with one bit
 /// flipped.
-struct Liar {
+struct TamperingMember {
     member: FaultyMember,
     changes_root: AtomicBool,
 }
 
-impl Service for Liar {
-    fn call(&self, _: Caller, lane: Lane, request: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+impl Service for TamperingMember {
+    fn call(
+        &self,
+        _: PeerCaller,
+        lane: Channel,
+        request: Bytes,
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         Box::pin(async move {
-            if lane != Lane::Forward || !request.starts_with(&[5, 1, 1]) {
-                return Err(Refusal::Unavailable("it only lies".into()));
+            if lane != Channel::Forward || !request.starts_with(&[5, 1, 1]) {
+                return Err(PeerRejection::Unavailable("it only lies".into()));
             }
-            let mut told: Leaves =
-                postcard::from_bytes(&self.member.say(2, lane, request.into()).await.unwrap())
+            let mut told: LeavesResponse =
+                postcard::from_bytes(&self.member.send(2, lane, request.into()).await.unwrap())
                     .unwrap();
             let (_, (_, roots), leaves) =
                 told.2.iter_mut().rfind(|(_, (size, _), _)| *size > 0).unwrap();
@@ -112,20 +124,28 @@ impl Service for Liar {
         })
     }
 
-    fn receive(&self, _: u64, _: Bytes, _: Incoming) -> BoxFuture<'_, Result<Bytes, Refusal>> {
-        Box::pin(async { Err(Refusal::Unavailable("it only lies".into())) })
+    fn receive(
+        &self,
+        _: u64,
+        _: Bytes,
+        _: UploadBody,
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
+        Box::pin(async { Err(PeerRejection::Unavailable("it only lies".into())) })
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_changed_leaf_or_root_from_a_member_is_refused() {
-    let mut cluster = with_uses(&Plan { hsm: Hsm::Embedded, ..small_segments() }, 600).await;
+    let mut cluster =
+        start_with_encrypts(&ClusterOptions { hsm: Hsm::Embedded, ..small_segments() }, 600).await;
     await_copies(&cluster).await;
-    let liar =
-        Arc::new(Liar { member: FaultyMember::of(&cluster, 0).await, changes_root: false.into() });
-    cluster.lead(2).await;
+    let liar = Arc::new(TamperingMember {
+        member: FaultyMember::impersonate(&cluster, 0).await,
+        changes_root: false.into(),
+    });
+    cluster.make_leader(2).await;
     cluster.kill(0);
-    cluster.await_end(0).await;
+    cluster.await_exit(0).await;
     let (listener, serving) =
         (TcpListener::bind(&cluster.nodes[0].peer_address).await.unwrap(), Arc::clone(&liar));
     tokio::spawn(async move {
@@ -135,10 +155,10 @@ async fn a_changed_leaf_or_root_from_a_member_is_refused() {
         liar.changes_root.store(lies == 2, Ordering::Relaxed);
         // Snapshot this node first, so that it must fetch its deleted audit leaves from peers
         // instead of replaying the Raft log.
-        cluster.lead(1).await;
+        cluster.make_leader(1).await;
         cluster.client().snapshot().await.unwrap();
         cluster.kill(1);
-        cluster.await_end(1).await;
+        cluster.await_exit(1).await;
         fs::remove_dir_all(cluster.nodes[1].data_dir.join("replica/audit")).unwrap();
         fs::write(cluster.log_since_restart(1), "").unwrap();
         cluster.restart(1).await;
@@ -160,14 +180,15 @@ async fn a_changed_leaf_or_root_from_a_member_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
-    let mut cluster = with_uses(&Plan { nodes: 1, ..small_segments() }, 600).await;
+    let mut cluster =
+        start_with_encrypts(&ClusterOptions { nodes: 1, ..small_segments() }, 600).await;
     let (client, folder) = (cluster.client(), cluster.folder().to_owned());
     let earlier = client.cosigned_checkpoint().await.unwrap();
     fs::write(folder.join("earlier"), &earlier).unwrap();
-    let said = typed(&cluster, "backup keygen --out identity", 0);
+    let said = run_cli(&cluster, "backup keygen --out identity", 0);
     let recipient = said.lines().next().unwrap();
     // Take the backup now, so that the audit archives written later extend past it.
-    typed(&cluster, &format!("backup --recipient {recipient} --out backup"), 0);
+    run_cli(&cluster, &format!("backup --recipient {recipient} --out backup"), 0);
     let backups = folder.join("backups");
     fs::create_dir(&backups).unwrap();
     let schedule = format!(
@@ -178,14 +199,14 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     let archives = backups.join(format!("audit-{}", cluster.status().await.cluster_id));
     let archive = |first: u64, ending: &str| archives.join(format!("audit-{first:020}.{ending}"));
     eventually("the newest segment", async || archive(512, "part.age").exists()).await;
-    uses(&cluster, 256).await;
+    encrypt_times(&cluster, 256).await;
     eventually("it is complete", async || {
         archive(512, "age").exists() && !archive(512, "part.age").exists()
     })
     .await;
 
     cluster.kill(0);
-    cluster.await_end(0).await;
+    cluster.await_exit(0).await;
     fs::remove_dir_all(&cluster.nodes[0].data_dir).unwrap();
     let (config, key) = (cluster.nodes[0].config.display(), cluster.operator_key.display());
     let restore = format!(
@@ -193,22 +214,22 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     );
     let good = fs::read(archive(0, "age")).unwrap();
     fs::write(archive(0, "age"), &good[..good.len() - 1]).unwrap();
-    assert!(typed(&cluster, &restore, 1).contains("audit-00000000000000000000.age"));
+    assert!(run_cli(&cluster, &restore, 1).contains("audit-00000000000000000000.age"));
     let mut plain =
         age(&["--decrypt", "--identity", &folder.join("identity").to_string_lossy()], &good);
     *plain.last_mut().unwrap() ^= 1;
     fs::write(archive(0, "age"), age(&["--recipient", recipient], &plain)).unwrap();
-    assert!(typed(&cluster, &restore, 1).contains("do not hash to the audit log of this backup"));
+    assert!(run_cli(&cluster, &restore, 1).contains("do not hash to the audit log of this backup"));
     assert!(!cluster.nodes[0].data_dir.exists());
 
     fs::write(archive(0, "age"), good).unwrap();
-    let said = typed(&cluster, &restore, 0);
+    let said = run_cli(&cluster, &restore, 0);
     let told: Value =
         serde_json::Deserializer::from_str(&said).into_iter().next().unwrap().unwrap();
     cluster.token = told["token"].as_str().unwrap().into();
     cluster.restart(0).await;
-    typed(&cluster, "audit export --tiles all", 0);
-    let verified = typed(&cluster, "audit verify all --checkpoint earlier", 0);
+    run_cli(&cluster, "audit export --tiles all", 0);
+    let verified = run_cli(&cluster, "audit verify all --checkpoint earlier", 0);
     assert!(
         verified.contains("all of") && !verified.contains(earlier.lines().next().unwrap()),
         "{verified}"

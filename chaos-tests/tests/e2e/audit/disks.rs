@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::released::{Release, Start};
+use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
 use chaos_tests::dev_cluster::{DevCluster, binary};
 use chaos_tests::ext4::Ext4;
 use futures_util::future::join_all;
@@ -13,18 +13,18 @@ use serde_json::Value;
 use wire::{Code, CreateKey};
 
 use crate::e2e::support::audit::{
-    await_copies, encrypt, eventually, small_segments, typed, uses, with_uses,
+    await_copies, encrypt, encrypt_times, eventually, run_cli, small_segments, start_with_encrypts,
 };
 use crate::e2e::support::{figure, size, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_audit_disk_stops_uses_and_neither_revocations_nor_nodes() {
-    let mut cluster = with_uses(&small_segments(), 0).await;
-    typed(&cluster, "cluster settings --audit-retention forever", 0);
-    typed(&cluster, "key create other", 0);
+async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
+    let mut cluster = start_with_encrypts(&small_segments(), 0).await;
+    run_cli(&cluster, "cluster settings --audit-retention forever", 0);
+    run_cli(&cluster, "key create other", 0);
     let (client, dir) = (cluster.client(), cluster.folder().join("audit"));
     fs::create_dir(&dir).unwrap();
-    let disk = Ext4::under(&dir, 2_048);
+    let disk = Ext4::mount_at(&dir, 2_048);
     for node in 0..3 {
         cluster
             .reconfigure(node, |it| {
@@ -44,21 +44,21 @@ async fn a_full_audit_disk_stops_uses_and_neither_revocations_nor_nodes() {
             .is_err_and(|it| it.code() == Some(Code::AuditDegraded))
     };
     // Leave less free space than the 512 MiB that a node keeps in reserve.
-    disk.leave(Some(450));
+    disk.limit_free_space(Some(450));
     is("degraded").await;
-    uses(&cluster, 1_000).await;
-    disk.leave(Some(300));
+    encrypt_times(&cluster, 1_000).await;
+    disk.limit_free_space(Some(300));
     is("failing").await;
     eventually("uses are refused", is_refused).await;
-    typed(&cluster, "key disable other", 0);
+    run_cli(&cluster, "key disable other", 0);
 
     // Now fill the disk suddenly, with more audit records in flight than a node buffers in memory.
-    disk.leave(None);
+    disk.limit_free_space(None);
     is("ok").await;
     let (direct, last) = (cluster.direct(0), AtomicUsize::new(0));
     let served = stream::iter(0..20_000).for_each_concurrent(200, async |number| {
         if number == 5_000 {
-            disk.leave(Some(0));
+            disk.limit_free_space(Some(0));
         }
         if let Ok(answered) = direct.call::<Value>(encrypt()).await {
             last.fetch_max(answered.head.leaf.unwrap().try_into().unwrap(), Ordering::Relaxed);
@@ -66,37 +66,38 @@ async fn a_full_audit_disk_stops_uses_and_neither_revocations_nor_nodes() {
     });
     served.await;
     eventually("uses are refused", is_refused).await;
-    typed(&cluster, "key show k", 0);
+    run_cli(&cluster, "key show k", 0);
 
-    disk.leave(None);
-    uses(&cluster, 1).await;
+    disk.limit_free_space(None);
+    encrypt_times(&cluster, 1).await;
     await_copies(&cluster).await;
     assert_eq!(client.audit_entry(last.into_inner() as u64).await.unwrap().effective, "released");
     eventually("the refusals are recorded", async || {
-        typed(&cluster, "audit search --action encrypt --outcome noted", 0)
+        run_cli(&cluster, "audit search --action encrypt --outcome noted", 0)
             .contains("audit_degraded")
     })
     .await;
-    typed(&cluster, "audit export --tiles all", 0);
-    assert!(typed(&cluster, "audit verify all", 0).contains("all of"));
-    let running = (0..3).filter(|node| cluster.runs(*node)).count();
+    run_cli(&cluster, "audit export --tiles all", 0);
+    assert!(run_cli(&cluster, "audit verify all", 0).contains("all of"));
+    let running = (0..3).filter(|node| cluster.is_running(*node)).count();
     figure("nodes that outlived a full audit disk", running);
     assert_eq!(running, 3);
     drop(cluster);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn volumes_that_the_release_has_filled_with_keys_serve_on() {
+async fn nearly_full_volumes_keep_serving_after_an_upgrade() {
     let program = Release::V0_1.program();
-    let (mut cluster, mut disks) = (DevCluster::start_of(&Start::of(&program)).await, Vec::new());
-    typed(&cluster, "key create k", 0);
+    let (mut cluster, mut disks) =
+        (DevCluster::start_release(&ReleaseOptions::new(&program)).await, Vec::new());
+    run_cli(&cluster, "key create k", 0);
     for node in 0..3 {
         cluster.kill(node);
-        cluster.await_end(node).await;
-        disks.push(Ext4::under(&cluster.nodes[node].data_dir, 2_048));
+        cluster.await_exit(node).await;
+        disks.push(Ext4::mount_at(&cluster.nodes[node].data_dir, 2_048));
         cluster.restart(node).await;
         // Leave slightly more free space than the node's 512 MiB reserve.
-        disks[node].leave(Some(512 + size("CHAOS_ROOM_MIB", 1) as u64));
+        disks[node].limit_free_space(Some(512 + size("CHAOS_ROOM_MIB", 1) as u64));
     }
     let (direct, keys) = (cluster.direct(cluster.leader().await), AtomicUsize::new(0));
     let fill = async |_| loop {
@@ -133,8 +134,8 @@ async fn volumes_that_the_release_has_filled_with_keys_serve_on() {
     figure("uses after the switch, none refused", count);
     figure("MiB free at the end", format!("{:?}", free(&cluster).await));
     figure("leaves pruned", cluster.client().audit().await.unwrap().minimum);
-    typed(&cluster, "audit export --tiles rest", 0);
-    typed(&cluster, "audit verify rest", 0);
-    typed(&cluster, "key disable k", 0);
+    run_cli(&cluster, "audit export --tiles rest", 0);
+    run_cli(&cluster, "audit verify rest", 0);
+    run_cli(&cluster, "key disable k", 0);
     drop(cluster);
 }

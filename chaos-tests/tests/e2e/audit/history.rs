@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Wire};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, PeerNetwork};
 use chaos_tests::proxy::Link;
 use chaos_tests::quirks::Quirks;
 use http::Method;
@@ -16,7 +16,7 @@ use crate::e2e::support::audit::{await_copies, change, each_entry, encrypt};
 use crate::e2e::support::{clients, figure, size, until};
 
 #[derive(Default)]
-struct Seen {
+struct Observations {
     token: String,
     /// The number of requests sent, which is also the next request id.
     attempted: u64,
@@ -28,17 +28,20 @@ struct Seen {
 }
 
 /// Background clients that encrypt through all nodes, without retries.
-struct Callers(Arc<Mutex<Seen>>, JoinSet<()>);
+struct EncryptLoad(Arc<Mutex<Observations>>, JoinSet<()>);
 
-impl Callers {
+impl EncryptLoad {
     async fn start(cluster: &DevCluster) -> Self {
-        Self::of_key(cluster, json!({"name": "k", "algorithm": "aes-256-gcm"})).await
+        Self::with_key(cluster, json!({"name": "k", "algorithm": "aes-256-gcm"})).await
     }
 
-    async fn of_key(cluster: &DevCluster, key: Value) -> Self {
+    async fn with_key(cluster: &DevCluster, key: Value) -> Self {
         change(&cluster.client(), Method::POST, "/v1/keys", key).await;
         let (seen, mut tasks) = (
-            Arc::new(Mutex::new(Seen { token: cluster.token.clone(), ..Seen::default() })),
+            Arc::new(Mutex::new(Observations {
+                token: cluster.token.clone(),
+                ..Observations::default()
+            })),
             JoinSet::new(),
         );
         for caller in 0..clients(12) as usize {
@@ -73,11 +76,11 @@ impl Callers {
         Self(seen, tasks)
     }
 
-    fn seen(&self) -> std::sync::MutexGuard<'_, Seen> {
+    fn seen(&self) -> std::sync::MutexGuard<'_, Observations> {
         self.0.lock().unwrap()
     }
 
-    async fn are_served(&self) {
+    async fn await_progress(&self) {
         let wanted = self.seen().acknowledged.len() + 30;
         until("uses are served", Duration::from_mins(1), || {
             self.seen().acknowledged.len() >= wanted
@@ -87,7 +90,11 @@ impl Callers {
 
     /// Stops the clients and checks the audit log against their observations. Returns the
     /// observations and the number of records whose outcome is `unknown`.
-    async fn judge(self, cluster: &DevCluster, mut look: impl FnMut(&AuditEntry)) -> (Seen, usize) {
+    async fn check_audit_log(
+        self,
+        cluster: &DevCluster,
+        mut inspect: impl FnMut(&AuditEntry),
+    ) -> (Observations, usize) {
         self.seen().stop = true;
         self.1.join_all().await;
         let seen = std::mem::take(&mut *self.0.lock().unwrap());
@@ -102,7 +109,7 @@ impl Callers {
                     "twice: {entry:?}"
                 );
                 unknown += usize::from(entry.effective == "unknown");
-                look(&entry);
+                inspect(&entry);
             }
         })
         .await;
@@ -116,28 +123,28 @@ impl Callers {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_acknowledged_use_has_one_leaf_through_leader_kills() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
-    let callers = Callers::start(&cluster).await;
+async fn every_acknowledged_operation_has_one_record_through_leader_kills() {
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let callers = EncryptLoad::start(&cluster).await;
     for _ in 0..size("CHAOS_KILLS", 3) {
-        callers.are_served().await;
+        callers.await_progress().await;
         let leader = cluster.leader().await;
         cluster.kill(leader);
-        callers.are_served().await;
+        callers.await_progress().await;
         cluster.restart(leader).await;
     }
-    callers.judge(&cluster, |_| {}).await;
+    callers.check_audit_log(&cluster, |_| {}).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() {
-    let cluster = DevCluster::start(&Plan::default()).await;
-    let callers = Callers::start(&cluster).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let callers = EncryptLoad::start(&cluster).await;
     for transfer in 1..=size("CHAOS_TRANSFERS", 3) {
-        callers.are_served().await;
-        cluster.lead(transfer % 3).await;
+        callers.await_progress().await;
+        cluster.make_leader(transfer % 3).await;
     }
-    let (seen, unknown) = callers.judge(&cluster, |_| {}).await;
+    let (seen, unknown) = callers.check_audit_log(&cluster, |_| {}).await;
     assert_eq!((seen.refused.1, unknown), (0, 0));
 
     let leader = cluster.leader().await;
@@ -163,16 +170,16 @@ async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_released_leaf_stands_behind_a_revocation() {
-    let cluster = DevCluster::start(&Plan::default()).await;
-    let callers = Callers::start(&cluster).await;
+async fn no_successful_operation_is_logged_after_a_revocation() {
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let callers = EncryptLoad::start(&cluster).await;
     let (mut closed, mut revoked, mut late) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
     let all = cluster.client();
     for round in 0..size("CHAOS_ROUNDS", 30) {
         let (token, _) =
             change(&all, Method::POST, "/v1/tokens", json!({"name": "t", "roles": ["user"]})).await;
         callers.seen().token = token["token"].as_str().unwrap().into();
-        callers.are_served().await;
+        callers.await_progress().await;
         let (mut client, mut paused) = (all.clone(), None);
         if round % 100 < 3 {
             let leader = *paused.insert(cluster.leader().await);
@@ -214,37 +221,40 @@ async fn no_released_leaf_stands_behind_a_revocation() {
     }
     assert_eq!(late, BTreeSet::new(), "invoked after the acknowledgement, and served");
     let mut superseded = 0;
-    let look = |entry: &AuditEntry| {
+    let inspect = |entry: &AuditEntry| {
         let is_behind =
             closed.range(..entry.leaf).next_back().is_some_and(|(_, opened)| entry.leaf < *opened)
                 || revoked.get(&entry.principal).is_some_and(|leaf| *leaf < entry.leaf);
         assert!(!is_behind || entry.outcome != "released", "{entry:?}");
         superseded += usize::from(entry.outcome == "superseded");
     };
-    callers.judge(&cluster, look).await;
+    callers.check_audit_log(&cluster, inspect).await;
     figure("uses that a revocation overtook", superseded);
     assert!(superseded > 0, "no operation raced a revocation, so the test proved nothing");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_attempt_that_outlives_its_link_is_not_released_twice() {
-    let mut cluster =
-        DevCluster::start(&Plan { hsm: Hsm::SoftHsm, wire: Wire::Proxied, ..Plan::default() })
-            .await;
+    let mut cluster = DevCluster::start(&ClusterOptions {
+        hsm: Hsm::SoftHsm,
+        network: PeerNetwork::Proxied,
+        ..ClusterOptions::default()
+    })
+    .await;
     let slot = Quirks::install(&cluster.nodes[2].config);
     cluster.kill(2);
     cluster.restart(2).await;
-    cluster.lead(2).await;
+    cluster.make_leader(2).await;
     // HSM-protected keys are never cached, so every encrypt waits for the slowed HSM.
-    let callers = Callers::of_key(
+    let callers = EncryptLoad::with_key(
         &cluster,
         json!({"name": "k", "algorithm": "aes-256-gcm", "protection": "hsm"}),
     )
     .await;
     slot.set("slow=15");
-    let wire = cluster.wire.as_ref().unwrap();
+    let wire = cluster.proxy.as_ref().unwrap();
     for cut in 0..size("CHAOS_CUTS", 4) {
-        callers.are_served().await;
+        callers.await_progress().await;
         let served = callers.seen().acknowledged.len();
         wire.set(cut % 2, 2, Link::CUT);
         until("others are served", Duration::from_mins(1), || {
@@ -253,9 +263,9 @@ async fn an_attempt_that_outlives_its_link_is_not_released_twice() {
         .await;
         wire.heal();
     }
-    callers.are_served().await;
+    callers.await_progress().await;
     let mut repeated = 0;
-    callers.judge(&cluster, |entry| repeated += usize::from(entry.again.is_some())).await;
+    callers.check_audit_log(&cluster, |entry| repeated += usize::from(entry.again.is_some())).await;
     figure("uses whose first attempt was released behind a cut link", repeated);
     assert!(repeated > 0, "no attempt outlived its connection, so the test proved nothing");
 }

@@ -5,21 +5,21 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
-use chaos_tests::dev_cluster::{Node, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, Node};
 use chaos_tests::requirements::tool;
 use client::Request;
 use http::Method;
 use serde_json::{Value, json};
 
 use crate::e2e::support::audit::{
-    change, encrypt, eventually, first_warning, small_segments, typed, with_uses,
+    change, encrypt, eventually, first_warning, run_cli, small_segments, start_with_encrypts,
 };
 
 const FIRST_FILE: &str = "0000000000000000.leaves";
 
 /// Asserts that all three nodes of a restored or recovered cluster continue the old audit log, and
 /// sign it under a new origin.
-pub(crate) async fn is_continued(client: &client::Client, cause: &str) {
+pub(crate) async fn assert_log_continues(client: &client::Client, cause: &str) {
     eventually("three copies", async || client.audit().await.unwrap().copies == 3).await;
     let log = client.audit().await.unwrap();
     let seam = client
@@ -37,8 +37,8 @@ pub(crate) async fn is_continued(client: &client::Client, cause: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn refusals_have_records_and_strangers_are_counted() {
-    let cluster = with_uses(&Plan::default(), 1).await;
+async fn errors_are_recorded_and_unauthenticated_requests_are_counted() {
+    let cluster = start_with_encrypts(&ClusterOptions::default(), 1).await;
     let client = cluster.direct((cluster.leader().await + 1) % 3);
     let (token, _) =
         change(&client, Method::POST, "/v1/tokens", json!({"name": "t", "roles": ["officer"]}))
@@ -78,15 +78,15 @@ async fn refusals_have_records_and_strangers_are_counted() {
             expected
         );
     }
-    let sheet = typed(&cluster, "audit export --csv -", 0);
+    let sheet = run_cli(&cluster, "audit export --csv -", 0);
     assert!(sheet.contains(",\"k/1\",") && sheet.contains(",\"no\","), "{sheet}");
-    let used: Value = serde_json::from_str(&typed(
+    let used: Value = serde_json::from_str(&run_cli(
         &cluster,
         "audit search --key k --outcome released -o json",
         0,
     ))
     .unwrap();
-    assert_eq!(used["entries"][0]["aad"], typed(&cluster, "audit tag tenant", 0).trim());
+    assert_eq!(used["entries"][0]["aad"], run_cli(&cluster, "audit tag tenant", 0).trim());
     assert!(
         client.tokens_seen_by(2).await.unwrap().tokens.iter().any(|seen| seen.id == token["id"])
     );
@@ -110,24 +110,24 @@ async fn refusals_have_records_and_strangers_are_counted() {
     .await;
 
     let intervals = "--audit-checkpoint-interval 2s --audit-cosign-interval 17s";
-    assert!(typed(&cluster, &format!("cluster settings {intervals}"), 0).contains("17s"));
-    typed(&cluster, "cluster settings --development false --audit-retention forever", 0);
-    assert!(typed(&cluster, "cluster settings --audit-retention 400d", 2).contains("signatures"));
+    assert!(run_cli(&cluster, &format!("cluster settings {intervals}"), 0).contains("17s"));
+    run_cli(&cluster, "cluster settings --development false --audit-retention forever", 0);
+    assert!(run_cli(&cluster, "cluster settings --audit-retention 400d", 2).contains("signatures"));
     let signed = format!(
         "cluster settings --audit-retention 400d --operator-key {}",
         cluster.operator_key.display()
     );
-    assert!(typed(&cluster, &signed, 0).contains("400d"));
+    assert!(run_cli(&cluster, &signed, 0).contains("400d"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
-    let cluster = with_uses(&Plan::default(), 600).await;
+    let cluster = start_with_encrypts(&ClusterOptions::default(), 600).await;
     let write = |name: &str, text: &str| fs::write(cluster.folder().join(name), text).unwrap();
     let earlier = cluster.client().cosigned_checkpoint().await.unwrap();
     write("earlier", &earlier.replace('\n', "\r\n"));
-    write("operators", &typed(&cluster, "cluster operators", 0));
-    write("proof", &typed(&cluster, "audit show 300 --proof", 0));
+    write("operators", &run_cli(&cluster, "cluster operators", 0));
+    write("proof", &run_cli(&cluster, "audit show 300 --proof", 0));
     cluster
         .client()
         .with_header("x-request-id", "=1+1")
@@ -136,7 +136,7 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
         .await
         .unwrap();
     for form in ["--jsonl log", "--tiles tiles", "--csv sheet", "--jsonl part --from 77 --to 333"] {
-        typed(&cluster, &format!("audit export {form}"), 0);
+        run_cli(&cluster, &format!("audit export {form}"), 0);
     }
     for export in ["log", "tiles", "sheet"] {
         let others = fs::metadata(cluster.folder().join(export)).unwrap().mode() & 0o077;
@@ -144,19 +144,19 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     }
     let part = "part --from 77 --to 333";
     for export in ["log --checkpoint earlier", "tiles --checkpoint earlier", part] {
-        let said = typed(&cluster, &format!("audit verify {export} --operators operators"), 0);
+        let said = run_cli(&cluster, &format!("audit verify {export} --operators operators"), 0);
         assert_eq!(said.contains("only a part"), export == part, "{said}");
     }
-    assert!(typed(&cluster, "audit verify part", 0).contains("only a part"));
+    assert!(run_cli(&cluster, "audit verify part", 0).contains("only a part"));
     // A partial export must not verify as complete, because anyone can truncate a full export.
     for (export, said) in
         [("part --whole", "leaf 0 is missing"), ("part --from 77", "leaf 334 is missing")]
     {
-        assert!(typed(&cluster, &format!("audit verify {export}"), 1).contains(said), "{said}");
+        assert!(run_cli(&cluster, &format!("audit verify {export}"), 1).contains(said), "{said}");
     }
     let sheet = fs::read_to_string(cluster.folder().join("sheet")).unwrap();
     assert!(sheet.contains(",\"'=1+1\",") && sheet.contains(",\"default\","));
-    assert!(typed(&cluster, "audit verify tiles/export.json", 1).contains("give the directory"));
+    assert!(run_cli(&cluster, "audit verify tiles/export.json", 1).contains("give the directory"));
     let mut other = Command::new(tool("STRONGROOM_TLOG_PYTHON"));
     other.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tlog/check.py")).current_dir(cluster.folder());
     assert!(other.status().unwrap().success());
@@ -167,7 +167,7 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
         let good = fs::read(&path).unwrap();
         for bad in [[&good[..], &[7; 32]], [&[7; 32], &good[32..]]] {
             fs::write(&path, bad.concat()).unwrap();
-            assert!(typed(&cluster, "audit verify tiles", 1).contains(tile), "{tile}");
+            assert!(run_cli(&cluster, "audit verify tiles", 1).contains(tile), "{tile}");
         }
         fs::write(&path, good).unwrap();
     }
@@ -187,64 +187,69 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     ] {
         write("changed", &[&lines[..301], &middle, &lines[rest..]].concat().join("\n"));
         for verify in ["audit verify changed", "audit verify changed --checkpoint earlier"] {
-            assert!(typed(&cluster, verify, 1).contains(said), "{verify}: {said}");
+            assert!(run_cli(&cluster, verify, 1).contains(said), "{verify}: {said}");
         }
     }
     write("changed", &format!("{log}{}", lines[1]));
     let added = format!("leaf {} was added", lines.len() - 1);
-    assert!(typed(&cluster, "audit verify changed", 1).contains(&added));
+    assert!(run_cli(&cluster, "audit verify changed", 1).contains(&added));
     let shortened = lines[0].replace(&format!("\"end\":{}", lines.len() - 1), "\"end\":300");
     write("changed", &[&[&*shortened], &lines[1..301]].concat().join("\n"));
-    assert!(typed(&cluster, "audit verify changed", 1).contains("leaf 300 is missing"));
+    assert!(run_cli(&cluster, "audit verify changed", 1).contains("leaf 300 is missing"));
     let mut no_text = log.clone().into_bytes();
     no_text[log.find(lines[301]).unwrap() + 40] = 0xff;
     fs::write(cluster.folder().join("changed"), no_text).unwrap();
-    assert!(typed(&cluster, "audit verify changed", 1).contains("leaf 300 "));
+    assert!(run_cli(&cluster, "audit verify changed", 1).contains("leaf 300 "));
     write(
         "fork",
         &earlier.replace(earlier.lines().nth(2).unwrap(), &format!("{}=", "A".repeat(43))),
     );
-    let said = typed(&cluster, "audit verify log --checkpoint fork", 1);
+    let said = run_cli(&cluster, "audit verify log --checkpoint fork", 1);
     assert!(said.contains("forked, unless that file is damaged"), "{said}");
     let root = serde_json::from_str::<Value>(lines[0]).unwrap()["checkpoint"].take();
     let root = root.as_str().unwrap().lines().nth(2).unwrap();
     write("changed", &log.replacen(root, &format!("{}=", "A".repeat(43)), 1));
-    assert!(typed(&cluster, "audit verify changed", 1).contains("has not signed the checkpoint"));
+    assert!(run_cli(&cluster, "audit verify changed", 1).contains("has not signed the checkpoint"));
     // `check.py` signed the export `forged` with its own key, which only `--operators` can detect.
-    assert!(typed(&cluster, "audit verify forged", 0).contains("warning"));
+    assert!(run_cli(&cluster, "audit verify forged", 0).contains("warning"));
     assert!(
-        typed(&cluster, "audit verify forged --operators operators", 1).contains("0 of 3 members")
+        run_cli(&cluster, "audit verify forged --operators operators", 1)
+            .contains("0 of 3 members")
     );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     let segment_leaves = crate::e2e::support::size("CHAOS_SEGMENT", 4_096);
-    let mut cluster =
-        with_uses(&Plan { segment_leaves, ..Plan::default() }, 2 * segment_leaves).await;
+    let mut cluster = start_with_encrypts(
+        &ClusterOptions { segment_leaves, ..ClusterOptions::default() },
+        2 * segment_leaves,
+    )
+    .await;
     let segment = segment_leaves as u64;
     // Take a snapshot, so that the node cannot rebuild its audit files by replaying the Raft log.
     cluster.direct(1).snapshot().await.unwrap();
     let files = cluster.nodes[1].data_dir.join("replica/audit");
     cluster.terminate(1);
-    cluster.await_end(1).await;
+    cluster.await_exit(1).await;
     fs::remove_dir_all(&files).unwrap();
     cluster.restart(1).await;
     let client = cluster.client();
     eventually("three copies", async || client.audit().await.unwrap().copies == 3).await;
-    typed(&cluster, "audit export --tiles all", 0);
-    assert!(typed(&cluster, "audit verify all", 0).contains("leaves 0 to"));
+    run_cli(&cluster, "audit export --tiles all", 0);
+    assert!(run_cli(&cluster, "audit verify all", 0).contains("leaves 0 to"));
     for (from, to, first) in
         [(0, 0, 0), (255, 256, 0), (300, 1_023, 256), (segment, segment, segment)]
     {
-        typed(&cluster, &format!("audit export --tiles part-{from} --from {from} --to {to}"), 0);
-        let said = typed(&cluster, &format!("audit verify part-{from} --from {from} --to {to}"), 0);
+        run_cli(&cluster, &format!("audit export --tiles part-{from} --from {from} --to {to}"), 0);
+        let said =
+            run_cli(&cluster, &format!("audit verify part-{from} --from {from} --to {to}"), 0);
         assert!(said.contains(&format!("leaves {first} to {to}: only a part")), "{said}");
-        typed(&cluster, &format!("audit verify part-{from} --whole"), 1);
+        run_cli(&cluster, &format!("audit verify part-{from} --whole"), 1);
     }
     let first = fs::metadata(files.join(FIRST_FILE)).unwrap();
     crate::e2e::support::figure("bytes a leaf", first.len() / segment);
-    assert!(typed(&cluster, "audit search --action create_key", 0).contains("k v1"));
+    assert!(run_cli(&cluster, "audit search --action create_key", 0).contains("k v1"));
 
     for node in [1, 2] {
         cluster.reconfigure(node, |config| config.replace("2GiB", "64KiB")).await;
@@ -254,17 +259,17 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
         client.audit().await.unwrap().minimum == segment && cluster.nodes.iter().all(is_gone)
     })
     .await;
-    assert!(typed(&cluster, "audit search --action pruned", 0).contains("disk"));
-    assert!(typed(&cluster, "audit show 5", 2).contains("was pruned"));
+    assert!(run_cli(&cluster, "audit search --action pruned", 0).contains("disk"));
+    assert!(run_cli(&cluster, "audit show 5", 2).contains("was pruned"));
     let pruned = format!("leaves 6 to {} were pruned", segment - 1);
     assert!(first_warning(&cluster, "audit tail --after-leaf 5").contains(&pruned));
     let early = first_warning(&cluster, "audit tail --after-leaf 99999999");
     assert!(early.contains("nothing comes before leaf 99999999"), "{early}");
-    let reversed = typed(&cluster, "audit search --from 1m --to 1h", 1);
+    let reversed = run_cli(&cluster, "audit search --from 1m --to 1h", 1);
     assert!(reversed.contains("`--from` is later than `--to`"), "{reversed}");
-    let exported = typed(&cluster, "audit export --tiles rest --to 99999999", 0);
+    let exported = run_cli(&cluster, "audit export --tiles rest --to 99999999", 0);
     assert!(exported.contains("no leaf 99999999 yet"), "{exported}");
-    let said = typed(&cluster, "audit verify rest", 0);
+    let said = run_cli(&cluster, "audit verify rest", 0);
     assert!(said.contains(&format!("leaves {segment} to")) && said.contains("as pruned"), "{said}");
     // Verification also detects corrupted hashes of pruned audit leaves.
     let tile = format!("tile/{}/000.p", segment.ilog2() / 8);
@@ -273,12 +278,12 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     let mut hashes = fs::read(&path).unwrap();
     hashes[0] ^= 1;
     fs::write(path, hashes).unwrap();
-    assert!(typed(&cluster, "audit verify rest", 1).contains(&tile));
+    assert!(run_cli(&cluster, "audit verify rest", 1).contains(&tile));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_that_nobody_can_repair_hides_no_other_leaf() {
-    let cluster = with_uses(&Plan { nodes: 1, ..small_segments() }, 600).await;
+async fn unrepairable_damage_hides_no_other_leaf() {
+    let cluster = start_with_encrypts(&ClusterOptions { nodes: 1, ..small_segments() }, 600).await;
     let client = cluster.client();
     let file = |ending: &str| {
         cluster.nodes[0].data_dir.join(format!("replica/audit/0000000000000100.{ending}"))
@@ -304,6 +309,6 @@ async fn damage_that_nobody_can_repair_hides_no_other_leaf() {
     assert!((287..300).contains(&page.entries.last().unwrap().leaf));
     let next = client.audit_entries(&[oldest, ("page_token", page.next_page_token)]).await;
     assert_eq!(next.unwrap_err().code(), Some(wire::Code::Internal));
-    let said = typed(&cluster, "audit tail --after-leaf 255", 2);
+    let said = run_cli(&cluster, "audit tail --after-leaf 255", 2);
     assert!(said.contains("{\"leaf\":287,") && said.contains("audit status"), "{said}");
 }

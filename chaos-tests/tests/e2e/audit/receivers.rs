@@ -62,7 +62,7 @@ pub(crate) struct Witness {
 }
 
 impl Witness {
-    pub(crate) async fn of(log: &wire::AuditStatus, folder: &Path) -> Self {
+    pub(crate) async fn init(log: &wire::AuditStatus, folder: &Path) -> Self {
         let address = reserve_address().to_string();
         let mut witness = Self { address, vkey: String::new(), folder: folder.to_owned() };
         let made = witness

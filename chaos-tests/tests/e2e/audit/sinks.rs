@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, Signal};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Signal};
 use client::Request;
 use http::Method;
 use serde_json::{Value, json};
@@ -15,13 +15,13 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::e2e::audit::receivers::{Receivers, SECRET, leaves, records};
 use crate::e2e::support::audit::{
-    change, each_entry, eventually, small_segments, typed, uses, with_uses,
+    change, each_entry, encrypt_times, eventually, run_cli, small_segments, start_with_encrypts,
 };
 use crate::e2e::support::{figure, metric, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_kind_of_sink_gets_every_leaf() {
-    let mut cluster = with_uses(&Plan::default(), 20).await;
+    let mut cluster = start_with_encrypts(&ClusterOptions::default(), 20).await;
     let (client, folder) = (cluster.client(), cluster.folder().to_owned());
     let (Receivers { http, https, syslog, syslog_tls, .. }, _running) =
         Receivers::start(&folder).await;
@@ -40,9 +40,9 @@ async fn every_kind_of_sink_gets_every_leaf() {
         ("file", format!("file --path {}", got("file").display())),
     ];
     for (name, options) in &sinks {
-        typed(&cluster, &format!("audit sinks add {name} --position 0 --kind {options}"), 0);
+        run_cli(&cluster, &format!("audit sinks add {name} --position 0 --kind {options}"), 0);
     }
-    typed(
+    run_cli(
         &cluster,
         "audit sinks add own --kind file --path own --key k --action rotate_key,decrypt",
         0,
@@ -51,15 +51,15 @@ async fn every_kind_of_sink_gets_every_leaf() {
         "--url https://{https}/untrusted --ca {} --secret-file secret",
         cluster.ca.display()
     );
-    typed(&cluster, &format!("audit sinks add untrusted --kind webhook {untrusted}"), 0);
+    run_cli(&cluster, &format!("audit sinks add untrusted --kind webhook {untrusted}"), 0);
     // Rotate the KEK, so that the next leader must decrypt the sinks' secrets with a different one.
-    typed(&cluster, "cluster rotate-kek --wait", 0);
+    run_cli(&cluster, "cluster rotate-kek --wait", 0);
     let (_, rotated) = change(&client, Method::POST, "/v1/keys/k/rotate", Value::Null).await;
 
     let mut last = 0;
     for _ in 0..size("CHAOS_KILLS", 1) {
         fs::write(folder.join("down"), "").unwrap();
-        let refused = uses(&cluster, 300).await;
+        let refused = encrypt_times(&cluster, 300).await;
         eventually("the outage shows", async || {
             let (dead, alive) =
                 (client.sink("webhook").await.unwrap(), client.sink("file").await.unwrap());
@@ -69,7 +69,7 @@ async fn every_kind_of_sink_gets_every_leaf() {
         let leader = cluster.leader().await;
         cluster.kill(leader);
         fs::remove_file(folder.join("down")).unwrap();
-        last = uses(&cluster, 50).await;
+        last = encrypt_times(&cluster, 50).await;
         cluster.restart(leader).await;
         for (name, _) in &sinks {
             eventually(name, async || client.sink(name).await.unwrap().position > last).await;
@@ -93,11 +93,11 @@ async fn every_kind_of_sink_gets_every_leaf() {
         .await;
     }
     eventually("a foreign certificate shows", async || {
-        typed(&cluster, "audit status", 0).contains("certificate")
+        run_cli(&cluster, "audit status", 0).contains("certificate")
     })
     .await;
     assert!(!got("untrusted").exists());
-    typed(&cluster, "audit sinks remove untrusted", 0);
+    run_cli(&cluster, "audit sinks remove untrusted", 0);
     let leader = cluster.leader().await;
     eventually("none fails", async || {
         metric(&cluster, leader, "strongroom_audit_sinks_failing").await == Some(0)
@@ -106,20 +106,21 @@ async fn every_kind_of_sink_gets_every_leaf() {
 
     fs::rename(got("file"), got("moved")).unwrap();
     cluster.signal(leader, Signal::HUP);
-    let next = uses(&cluster, 1).await;
+    let next = encrypt_times(&cluster, 1).await;
     eventually("a new file", async || leaves(&got("file")).contains(&next)).await;
     assert!(!leaves(&got("file")).contains(&0));
-    typed(&cluster, "audit sinks update file --position 0", 0);
+    run_cli(&cluster, "audit sinks update file --position 0", 0);
     eventually("it is written again", async || leaves(&got("file")).contains(&0)).await;
 
-    assert!(!typed(&cluster, "audit sinks list -o json", 0).contains(SECRET));
+    assert!(!run_cli(&cluster, "audit sinks list -o json", 0).contains(SECRET));
     let found = Command::new("grep").args(["-rlF", SECRET]).arg(cluster.data()).output().unwrap();
     assert_eq!(String::from_utf8_lossy(&found.stdout), "", "the secret is written down");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sink_goes_only_where_the_configuration_allows() {
-    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let own = listener.local_addr().unwrap();
     cluster
@@ -170,27 +171,27 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
         ("--principal group:corp/ops".into(), "selects no records".into()),
         ("--action decrpyt".into(), "did you mean \"decrypt\"".into()),
     ] {
-        let output = typed(&cluster, &format!("audit sinks update o {filter}"), 0);
+        let output = run_cli(&cluster, &format!("audit sinks update o {filter}"), 0);
         assert!(output.contains(&expected), "{output}");
     }
-    typed(&cluster, "audit sinks update o --principal= --action= --position 0", 0);
+    run_cli(&cluster, "audit sinks update o --principal= --action= --position 0", 0);
     let of_a_log =
         json!({"witnesses": [{"url": url, "vkey": client.audit().await.unwrap().log_key}]});
     refused(Method::PATCH, "witnesses", of_a_log, "of a cosigner").await;
 
     cluster.reconfigure(0, |it| it.replace("hosts = [", "hosts = [] #")).await;
     eventually("it is cut off", async || {
-        typed(&cluster, "audit sinks show o", 0).contains("does not list")
+        run_cli(&cluster, "audit sinks show o", 0).contains("does not list")
     })
     .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
-    let mut cluster = with_uses(&small_segments(), 1_000).await;
+    let mut cluster = start_with_encrypts(&small_segments(), 1_000).await;
     cluster.reconfigure(0, |it| it.replace("2GiB", "1KiB")).await;
     // Make node 0 take a snapshot, which flushes its audit log to disk.
-    cluster.lead(0).await;
+    cluster.make_leader(0).await;
     cluster.client().snapshot().await.unwrap();
     eventually("it drops its copies", async || {
         cluster.direct(0).audit_tile("entries/000").await.is_err()
@@ -198,17 +199,17 @@ async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
     })
     .await;
     let (short, other) = (&cluster.nodes[0].address, &cluster.nodes[1].address);
-    assert!(typed(&cluster, &format!("audit show 7 --addr {short}"), 2).contains("audit status"));
+    assert!(run_cli(&cluster, &format!("audit show 7 --addr {short}"), 2).contains("audit status"));
     for command in ["show 7 --proof", "search --action create_key", "export --jsonl all"] {
-        typed(&cluster, &format!("audit {command} --addr {short},{other}"), 0);
+        run_cli(&cluster, &format!("audit {command} --addr {short},{other}"), 0);
     }
-    assert!(typed(&cluster, "audit verify all", 0).contains("all of"));
-    typed(&cluster, "audit sinks add own --kind file --path own --position 7", 0);
+    assert!(run_cli(&cluster, "audit verify all", 0).contains("all of"));
+    run_cli(&cluster, "audit sinks add own --kind file --path own --position 7", 0);
     let file = cluster.nodes[0].data_dir.join("audit-files/own");
     eventually("all arrive", async || leaves(&file).range(..1_000).copied().eq(7..1_000)).await;
     for path in ["./own", "own.1"] {
         assert!(
-            typed(&cluster, &format!("audit sinks add other --kind file --path {path}"), 2)
+            run_cli(&cluster, &format!("audit sinks add other --kind file --path {path}"), 2)
                 .contains("with this path")
         );
     }
@@ -217,7 +218,8 @@ async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
 /// Only the proxy can resolve `behind.invalid`, which it maps to loopback.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
-    let mut cluster = with_uses(&Plan { nodes: 1, ..Plan::default() }, 1).await;
+    let mut cluster =
+        start_with_encrypts(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }, 1).await;
     let (receivers, _running) = Receivers::start(cluster.folder()).await;
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let section = format!("\n[outbound]\nproxy = 'http://{}/'\n", proxy.local_addr().unwrap());
@@ -239,7 +241,7 @@ async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
         ("syslog", format!("syslog --address {syslog}")),
         ("direct", format!("webhook --url http://{}/direct --secret-file secret", receivers.http)),
     ] {
-        typed(&cluster, &format!("audit sinks add {name} --position 0 --kind {options}"), 0);
+        run_cli(&cluster, &format!("audit sinks add {name} --position 0 --kind {options}"), 0);
         eventually(name, async || {
             leaves(&cluster.folder().join(format!("{name}.got"))).contains(&0)
         })
@@ -251,7 +253,7 @@ async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
     eventually("it cosigns", async || client.witnesses().await.unwrap().witnesses[0].size > 0)
         .await;
     // The receiver does not implement GET, so this status shows that the request reached it.
-    let put = typed(
+    let put = run_cli(
         &cluster,
         &format!("issuer put corp --url https://{https} --ca-file receivers.pem --audience a"),
         0,

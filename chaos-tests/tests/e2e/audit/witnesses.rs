@@ -4,23 +4,23 @@ use std::fs;
 
 use crate::e2e::audit::receivers::{Receivers, Witness, leaves, records};
 use crate::e2e::support::audit::{
-    await_copies, eventually, small_segments, typed, uses, with_uses,
+    await_copies, encrypt_times, eventually, run_cli, small_segments, start_with_encrypts,
 };
 use crate::e2e::support::figure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_witness_and_a_sink_go_on_after_an_outage_that_outlasts_their_leaves() {
-    let mut cluster = with_uses(&small_segments(), 300).await;
+async fn a_witness_and_a_sink_resume_after_their_backlog_is_pruned() {
+    let mut cluster = start_with_encrypts(&small_segments(), 300).await;
     let (client, folder) = (cluster.client(), cluster.folder().to_owned());
     client.cosigned_checkpoint().await.unwrap();
     let (Receivers { http, vkey, .. }, _running) = Receivers::start(&folder).await;
-    let aics = Witness::of(&client.audit().await.unwrap(), &folder).await;
+    let aics = Witness::init(&client.audit().await.unwrap(), &folder).await;
     let mut serving = aics.serve();
-    typed(&cluster, "cluster settings --audit-witnesses-required 2", 0);
+    run_cli(&cluster, "cluster settings --audit-witnesses-required 2", 0);
     eventually("too few", async || client.audit().await.unwrap().state == "degraded").await;
     let add = format!("audit witnesses add --url http://{} --vkey {}", aics.address, aics.vkey);
-    typed(&cluster, &add, 0);
-    typed(&cluster, &format!("audit witnesses add --url http://{http} --vkey {vkey}"), 0);
+    run_cli(&cluster, &add, 0);
+    run_cli(&cluster, &format!("audit witnesses add --url http://{http} --vkey {vkey}"), 0);
     let have_cosigned = async |leaf| {
         client.cosigned_checkpoint().await.unwrap();
         client.witnesses().await.unwrap().witnesses.iter().all(|witness| witness.size > leaf)
@@ -28,26 +28,26 @@ async fn a_witness_and_a_sink_go_on_after_an_outage_that_outlasts_their_leaves()
     eventually("both cosign", async || have_cosigned(0).await).await;
     // Remove and re-add the witness, so that the cluster must ask it for its last cosigned tree
     // size.
-    typed(&cluster, "audit witnesses remove aics.example", 0);
-    typed(&cluster, &add, 0);
+    run_cli(&cluster, "audit witnesses remove aics.example", 0);
+    run_cli(&cluster, &add, 0);
     let (export, verify) = (
         "audit export --force --jsonl log",
         format!("audit verify log --witness {vkey} --witness {}", aics.vkey),
     );
-    typed(&cluster, export, 0);
-    assert!(typed(&cluster, &verify, 0).contains("ml-dsa.example, aics.example"));
+    run_cli(&cluster, export, 0);
+    assert!(run_cli(&cluster, &verify, 0).contains("ml-dsa.example, aics.example"));
     eventually("enough", async || client.audit().await.unwrap().state == "ok").await;
 
     serving.kill().await.unwrap();
-    let last = uses(&cluster, 1_000).await;
-    typed(&cluster, export, 0);
-    assert!(typed(&cluster, &verify, 1).contains("aics.example has not cosigned"));
+    let last = encrypt_times(&cluster, 1_000).await;
+    run_cli(&cluster, export, 0);
+    assert!(run_cli(&cluster, &verify, 1).contains("aics.example has not cosigned"));
     assert!(
-        typed(&cluster, "audit prune --before 768 --yes", 2)
+        run_cli(&cluster, "audit prune --before 768 --yes", 2)
             .contains("witness aics.example still needs")
     );
     fs::write(folder.join("down"), "").unwrap();
-    typed(
+    run_cli(
         &cluster,
         &format!(
             "audit sinks add s --kind webhook --url http://{http}/s --secret-file secret --position 7"
@@ -55,7 +55,8 @@ async fn a_witness_and_a_sink_go_on_after_an_outage_that_outlasts_their_leaves()
         0,
     );
     assert!(
-        typed(&cluster, "audit prune --before 256 --yes", 2).contains("sink s still needs leaf 7")
+        run_cli(&cluster, "audit prune --before 256 --yes", 2)
+            .contains("sink s still needs leaf 7")
     );
 
     for node in 0..3 {
@@ -80,8 +81,8 @@ async fn a_witness_and_a_sink_go_on_after_an_outage_that_outlasts_their_leaves()
     let (_serving, got) = (aics.serve(), folder.join("s.got"));
     fs::remove_file(folder.join("down")).unwrap();
     eventually("both cosign again", async || have_cosigned(last).await).await;
-    typed(&cluster, export, 0);
-    typed(&cluster, &verify, 0);
+    run_cli(&cluster, export, 0);
+    run_cli(&cluster, &verify, 0);
     eventually("the sink goes on", async || leaves(&got).contains(&last)).await;
     let records = records(&got);
     assert!(records[0]["action"] == "gap" && records[0]["from"] == 7, "{}", records[0]);
@@ -90,8 +91,8 @@ async fn a_witness_and_a_sink_go_on_after_an_outage_that_outlasts_their_leaves()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn young_leaves_go_only_when_operators_and_members_have_signed() {
-    let cluster = with_uses(&small_segments(), 900).await;
+async fn early_pruning_needs_operator_and_member_signatures() {
+    let cluster = start_with_encrypts(&small_segments(), 900).await;
     let (client, key) = (cluster.client(), cluster.operator_key.display());
     await_copies(&cluster).await;
     let seldom = serde_json::json!({"development": false, "audit": {"cosign_interval": "1h"}});
@@ -106,11 +107,11 @@ async fn young_leaves_go_only_when_operators_and_members_have_signed() {
     eventually("it is written", async || first.exists()).await;
 
     assert!(
-        typed(&cluster, "audit prune --before 600 --yes", 2)
+        run_cli(&cluster, "audit prune --before 600 --yes", 2)
             .contains("signatures of 1 of the operators")
     );
     let archived = "ab".repeat(32);
-    typed(
+    run_cli(
         &cluster,
         &format!(
             "audit prune --before 600 --yes --archived-sha256 {archived} --operator-key {key} --change signed"
@@ -122,12 +123,14 @@ async fn young_leaves_go_only_when_operators_and_members_have_signed() {
     let more = serde_json::json!({"before": 700, "statement": signed["statement"], "signatures": signed["signatures"][0]});
     let refusal = client.prune_audit(&serde_json::from_value(more).unwrap()).await.unwrap_err();
     assert!(refusal.to_string().contains("another change"), "{refusal}");
-    assert!(typed(&cluster, "audit search --action pruned -o json", 0).contains(&archived));
-    typed(&cluster, "audit show 599", 2);
-    typed(&cluster, "audit show 600 --proof", 0);
+    assert!(run_cli(&cluster, "audit search --action pruned -o json", 0).contains(&archived));
+    run_cli(&cluster, "audit show 599", 2);
+    run_cli(&cluster, "audit show 600 --proof", 0);
     assert!(first.exists(), "no member has signed the prune yet");
 
-    typed(&cluster, "audit export --tiles rest", 0);
-    assert!(typed(&cluster, "audit verify rest --checkpoint earlier", 0).contains("leaves 512 to"));
+    run_cli(&cluster, "audit export --tiles rest", 0);
+    assert!(
+        run_cli(&cluster, "audit verify rest --checkpoint earlier", 0).contains("leaves 512 to")
+    );
     eventually("its files go", async || !first.exists()).await;
 }

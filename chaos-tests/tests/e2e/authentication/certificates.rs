@@ -11,14 +11,14 @@ use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use wire::{AuthMethod, PutIssuer, SubjectSource};
 
-use crate::e2e::authentication::fixture::{Realm, Shown, typed};
+use crate::e2e::authentication::fixture::{AuthFixture, TestCredential, from_json};
 use crate::e2e::support::figure;
 
 const WORKLOAD: &str = "spiffe://corp.test/ns/payments/api";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_certificate_names_its_holder_under_its_own_authority_only() {
-    let realm = Realm::start().await;
+    let realm = AuthFixture::start().await;
     let names = [Uri("urn:app:1"), Dns("app.corp.test"), Email("alice@corp.test"), Common("app")];
     let mut refused = 0;
     for (issuer, from, principal) in [
@@ -30,7 +30,7 @@ async fn a_certificate_names_its_holder_under_its_own_authority_only() {
         let (root, second) = (Authority::new(issuer), Authority::new(issuer));
         realm.put_issuer(issuer, &root.issuer(from)).await;
         let own = root.certificate(&names);
-        let caller = realm.known(&own).await;
+        let caller = realm.assert_authenticated(&own).await;
         assert_eq!(caller.principal, principal);
         assert_eq!(caller.method, wire::Word::from(AuthMethod::Certificate));
         assert!(!realm.encrypts(&own).await, "{principal} has no role yet");
@@ -50,7 +50,7 @@ async fn a_certificate_names_its_holder_under_its_own_authority_only() {
             ("a second CA, before the true chain", before_the_true_chain),
             ("no name of the kind", root.certificate(&[])),
         ] {
-            realm.refused(&format!("{issuer}: {what}"), &certificate).await;
+            realm.assert_rejected(&format!("{issuer}: {what}"), &certificate).await;
             refused += 1;
         }
     }
@@ -59,11 +59,11 @@ async fn a_certificate_names_its_holder_under_its_own_authority_only() {
     figure("certificates, each refused by three nodes in two calls", refused);
 }
 
-async fn spiffe(realm: &Realm) -> usize {
+async fn spiffe(realm: &AuthFixture) -> usize {
     let root = Authority::new("Mesh");
     let issuer = PutIssuer {
         trust_domain: Some("corp.test".to_owned()),
-        groups: typed(json!({"patterns": {"spiffe://corp.test/ns/payments/*": "payments"}})),
+        groups: from_json(json!({"patterns": {"spiffe://corp.test/ns/payments/*": "payments"}})),
         ..root.issuer(SubjectSource::Uri)
     };
     realm.put_issuer("mesh", &issuer).await;
@@ -73,14 +73,14 @@ async fn spiffe(realm: &Realm) -> usize {
 
     let below = root.intermediate("Region").intermediate("Zone");
     let own = below.certificate(&[Uri(WORKLOAD), Dns("api.corp.test")]);
-    let caller = realm.known(&own).await;
+    let caller = realm.assert_authenticated(&own).await;
     assert_eq!(caller.principal, format!("service:mesh/{WORKLOAD}"));
     assert_eq!(caller.groups, ["group:mesh/payments"]);
     assert!(realm.encrypts(&own).await);
     assert!(!realm.encrypts(&below.certificate(&[Uri("spiffe://corp.test/ns/sales/api")])).await);
 
     // An invalid token is rejected even if the connection has a valid client certificate.
-    let both = realm.client(realm.follower().await, Shown::Certificate(&own)).await;
+    let both = realm.client(realm.follower().await, TestCredential::Certificate(&own)).await;
     assert!(both.with_token("sr.nobody.nothing").unwrap().whoami().await.is_err());
 
     let name = [Uri(WORKLOAD)];
@@ -97,21 +97,22 @@ async fn spiffe(realm: &Realm) -> usize {
         ("of a server", below.server_certificate(&name)),
     ];
     for (what, certificate) in &cases {
-        realm.refused(what, certificate).await;
+        realm.assert_rejected(what, certificate).await;
         let login = json!({"method": "certificate"});
-        realm.login_refused(what, certificate.into(), &login).await;
+        realm.assert_login_rejected(what, certificate.into(), &login).await;
     }
 
     let stolen = root.intermediate("Stolen").certificate(&name);
-    realm.known(&stolen).await;
+    realm.assert_authenticated(&stolen).await;
     let intermediate =
         CertificateDer::pem_slice_iter(stolen.chain_pem.as_bytes()).nth(1).unwrap().unwrap();
-    let refusal = typed(json!({"sha256": sha256(intermediate), "until": "2099-01-01T00:00:00Z"}));
+    let refusal =
+        from_json(json!({"sha256": sha256(intermediate), "until": "2099-01-01T00:00:00Z"}));
     realm.admin.refuse_credential(&refusal).await.unwrap();
-    realm.refused("below a refused intermediate", &stolen).await;
+    realm.assert_rejected("below a refused intermediate", &stolen).await;
 
     // Replacing the trusted root also takes effect on connections that are already open.
-    let open = realm.client(realm.follower().await, Shown::Certificate(&own)).await;
+    let open = realm.client(realm.follower().await, TestCredential::Certificate(&own)).await;
     open.whoami().await.unwrap();
     let roots_pem = Some(Authority::new("Mesh").root_pem);
     realm.put_issuer("mesh", &PutIssuer { roots_pem, ..issuer }).await;
@@ -121,7 +122,7 @@ async fn spiffe(realm: &Realm) -> usize {
 
 /// Checks that the node closes a connection when its client certificate expires. The client never
 /// closes it, and the idle timeouts are longer than the test.
-async fn connections_end_with_their_certificate(realm: &Realm) {
+async fn connections_end_with_their_certificate(realm: &AuthFixture) {
     let (root, name) = (Authority::new("Short"), [Uri(WORKLOAD)]);
     realm.put_issuer("short", &root.issuer(SubjectSource::Uri)).await;
     for (end, status) in [(now() + 8, "HTTP/1.1 200"), (now() - 1, "HTTP/1.1 401")] {

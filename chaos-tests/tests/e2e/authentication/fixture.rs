@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::issuer::{ClientCertificate, Provider};
 use client::{Client, Place, Request, Response};
 use serde::de::DeserializeOwned;
@@ -16,56 +16,62 @@ use tokio::net::{TcpListener, TcpSocket};
 use wire::{Caller, CreateBinding, Issuer, PutIssuer, PutPolicy, Session, TokenRole};
 
 /// The client timeout. It must exceed the 5 s that a node waits for an identity provider.
-const ANSWER_MAX: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A three-node cluster with one key, `k`, for authentication tests.
-pub(crate) struct Realm {
+pub(crate) struct AuthFixture {
     pub(crate) cluster: DevCluster,
     /// A client authenticated with the bootstrap token.
     pub(crate) admin: Client,
     /// A mock server behind URLs that the cluster must never fetch.
     pub(crate) bystander: Provider,
     /// The response body that every 401 must have, whatever the cause.
-    refusal: Value,
+    expected_error: Value,
     next_source: AtomicU32,
 }
 
 /// The credential of a request.
 #[derive(Clone, Copy)]
-pub(crate) enum Shown<'a> {
+pub(crate) enum TestCredential<'a> {
     Nothing,
     Bearer(&'a str),
     Certificate(&'a ClientCertificate),
 }
 
-impl<'a> From<&'a String> for Shown<'a> {
+impl<'a> From<&'a String> for TestCredential<'a> {
     fn from(text: &'a String) -> Self {
         Self::Bearer(text)
     }
 }
 
-impl<'a> From<&'a Session> for Shown<'a> {
+impl<'a> From<&'a Session> for TestCredential<'a> {
     fn from(session: &'a Session) -> Self {
         Self::Bearer(session.token.as_ref().expect("it is not sealed"))
     }
 }
 
-impl<'a> From<&'a ClientCertificate> for Shown<'a> {
+impl<'a> From<&'a ClientCertificate> for TestCredential<'a> {
     fn from(certificate: &'a ClientCertificate) -> Self {
         Self::Certificate(certificate)
     }
 }
 
-impl Realm {
+impl AuthFixture {
     pub(crate) async fn start() -> Self {
-        let cluster = DevCluster::start(&Plan::default()).await;
-        let admin = cluster.client_with(ANSWER_MAX).with_deadline(ANSWER_MAX);
-        admin.create_key(&typed(json!({"name": "k"}))).await.unwrap();
+        let cluster = DevCluster::start(&ClusterOptions::default()).await;
+        let admin = cluster.client_with(RESPONSE_TIMEOUT).with_deadline(RESPONSE_TIMEOUT);
+        admin.create_key(&from_json(json!({"name": "k"}))).await.unwrap();
         let stranger = cluster.direct(0).with_token("sr.nobody.nothing").unwrap();
         let refusal = body(&stranger.send(who_am_i()).await.unwrap());
         assert_eq!(refusal["code"], "unauthenticated");
         let next_source = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
-        Self { cluster, admin, bystander: Provider::start().await, refusal, next_source }
+        Self {
+            cluster,
+            admin,
+            bystander: Provider::start().await,
+            expected_error: refusal,
+            next_source,
+        }
     }
 
     /// Returns the `iss` URL for an issuer whose keys are configured inline.
@@ -94,63 +100,79 @@ impl Realm {
 
     /// Asserts that every node authenticates the credential as the same caller, and returns that
     /// caller.
-    pub(crate) async fn known(&self, shown: impl Into<Shown<'_>>) -> Caller {
-        let answers = self.ask_all(shown.into(), &who_am_i()).await;
+    pub(crate) async fn assert_authenticated(
+        &self,
+        credential: impl Into<TestCredential<'_>>,
+    ) -> Caller {
+        let answers = self.send_to_all(credential.into(), &who_am_i()).await;
         let callers: Vec<Caller> = answers.iter().map(|answer| answer.json().unwrap()).collect();
         assert!(callers.iter().all(|caller| *caller == callers[0]), "{callers:?}");
         callers[0].clone()
     }
 
     /// Asserts that every node rejects the credential with 401, for both a read and an encrypt.
-    pub(crate) async fn refused(&self, what: &str, shown: impl Into<Shown<'_>>) {
-        let shown = shown.into();
+    pub(crate) async fn assert_rejected(
+        &self,
+        what: &str,
+        credential: impl Into<TestCredential<'_>>,
+    ) {
+        let credential = credential.into();
         for request in [who_am_i(), encrypt()] {
-            for answer in self.ask_all(shown, &request).await {
-                self.assert_refusal(what, &answer);
+            for answer in self.send_to_all(credential, &request).await {
+                self.assert_unauthenticated(what, &answer);
             }
         }
     }
 
     /// Returns whether the credential may encrypt with key `k`, and asserts that all nodes agree.
-    pub(crate) async fn encrypts(&self, shown: impl Into<Shown<'_>>) -> bool {
-        let answers = self.ask_all(shown.into(), &encrypt()).await;
+    pub(crate) async fn encrypts(&self, credential: impl Into<TestCredential<'_>>) -> bool {
+        let answers = self.send_to_all(credential.into(), &encrypt()).await;
         let statuses: Vec<_> = answers.iter().map(|answer| answer.status.as_u16()).collect();
         assert!(statuses == [200; 3] || statuses == [403; 3], "{statuses:?}");
         statuses[0] == 200
     }
 
     /// Logs in through a follower and returns the session.
-    pub(crate) async fn login(&self, shown: Shown<'_>, login: &Value) -> Session {
-        let client = self.client(self.follower().await, shown).await;
+    pub(crate) async fn login(&self, credential: TestCredential<'_>, login: &Value) -> Session {
+        let client = self.client(self.follower().await, credential).await;
         client.send(log_in(login)).await.unwrap().json().unwrap()
     }
 
-    pub(crate) async fn login_refused(&self, what: &str, shown: Shown<'_>, login: &Value) {
-        for answer in self.ask_all(shown, &log_in(login)).await {
-            self.assert_refusal(what, &answer);
+    pub(crate) async fn assert_login_rejected(
+        &self,
+        what: &str,
+        credential: TestCredential<'_>,
+        login: &Value,
+    ) {
+        for answer in self.send_to_all(credential, &log_in(login)).await {
+            self.assert_unauthenticated(what, &answer);
         }
     }
 
-    pub(crate) fn assert_refusal(&self, what: &str, answer: &Response) {
-        assert_eq!((answer.status.as_u16(), &body(answer)), (401, &self.refusal), "{what}");
+    pub(crate) fn assert_unauthenticated(&self, what: &str, answer: &Response) {
+        assert_eq!((answer.status.as_u16(), &body(answer)), (401, &self.expected_error), "{what}");
     }
 
     pub(crate) async fn follower(&self) -> usize {
         (self.cluster.leader().await + 1) % self.cluster.nodes.len()
     }
 
-    async fn ask_all(&self, shown: Shown<'_>, request: &Request) -> Vec<Response> {
+    async fn send_to_all(
+        &self,
+        credential: TestCredential<'_>,
+        request: &Request,
+    ) -> Vec<Response> {
         let mut answers = Vec::new();
         for node in 0..self.cluster.nodes.len() {
-            answers.push(self.client(node, shown).await.send(request.clone()).await.unwrap());
+            answers.push(self.client(node, credential).await.send(request.clone()).await.unwrap());
         }
         answers
     }
 
     /// Returns a client that connects from a previously unused loopback address.
-    pub(crate) async fn client(&self, node: usize, shown: Shown<'_>) -> Client {
+    pub(crate) async fn client(&self, node: usize, credential: TestCredential<'_>) -> Client {
         let source = Ipv4Addr::from_bits(self.next_source.fetch_add(1, Ordering::Relaxed));
-        self.client_from(source, node, shown).await
+        self.client_from(source, node, credential).await
     }
 
     /// Returns a client that makes a single connection from `source` and never retries.
@@ -158,17 +180,22 @@ impl Realm {
         &self,
         source: Ipv4Addr,
         node: usize,
-        shown: Shown<'_>,
+        credential: TestCredential<'_>,
     ) -> Client {
         let relay = relay(source, self.cluster.nodes[node].address.parse().unwrap()).await;
         let builder = Client::builder([relay.to_string()]).ca_file(&self.cluster.ca).unwrap();
-        let builder = match shown {
-            Shown::Nothing => builder,
-            Shown::Bearer(text) => builder.token(text),
-            Shown::Certificate(own) => builder
+        let builder = match credential {
+            TestCredential::Nothing => builder,
+            TestCredential::Bearer(text) => builder.token(text),
+            TestCredential::Certificate(own) => builder
                 .certificate_pem(own.chain_pem.clone(), own.key_pem.clone().into_bytes().into()),
         };
-        builder.attempt_timeout(ANSWER_MAX).deadline(ANSWER_MAX).build().unwrap().pinned(0)
+        builder
+            .attempt_timeout(RESPONSE_TIMEOUT)
+            .deadline(RESPONSE_TIMEOUT)
+            .build()
+            .unwrap()
+            .pinned(0)
     }
 }
 
@@ -206,7 +233,7 @@ fn encrypt() -> Request {
 }
 
 /// Converts JSON into a typed request body.
-pub(crate) fn typed<T: DeserializeOwned>(body: Value) -> T {
+pub(crate) fn from_json<T: DeserializeOwned>(body: Value) -> T {
     serde_json::from_value(body).unwrap()
 }
 

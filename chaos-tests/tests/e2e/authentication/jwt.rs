@@ -7,19 +7,19 @@ use chaos_tests::issuer::{AUDIENCE, Provider, Signer, encoded, now};
 use serde_json::{Value, json};
 use wire::{JwtAlgorithm, PutIssuer};
 
-use crate::e2e::authentication::fixture::{Realm, Shown, by_jwt};
+use crate::e2e::authentication::fixture::{AuthFixture, TestCredential, by_jwt};
 use crate::e2e::support::figure;
 
 type Cases = Vec<(String, String)>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_jwt_is_good_for_what_its_issuer_signed_and_for_nothing_else() {
-    let realm = Realm::start().await;
-    one_flaw_gets_the_one_refusal_from_every_node(&realm).await;
+    let realm = AuthFixture::start().await;
+    invalid_jwts_get_the_same_error_from_every_node(&realm).await;
     groups_and_a_second_factor_count_for_their_own_issuer_only(&realm).await;
 }
 
-async fn one_flaw_gets_the_one_refusal_from_every_node(realm: &Realm) {
+async fn invalid_jwts_get_the_same_error_from_every_node(realm: &AuthFixture) {
     let url = realm.url("corp");
     let keys = [Signer::rs256(&url), Signer::es256(&url), Signer::eddsa(&url)];
     let [rsa, ecdsa, _] = &keys;
@@ -40,24 +40,24 @@ async fn one_flaw_gets_the_one_refusal_from_every_node(realm: &Realm) {
         json!({"iat": now() + 10, "nbf": now() + 10}),
         json!({"iat": now() - 600, "exp": now() - 1}),
     ] {
-        let caller = realm.known(&ecdsa.jwt_with("alice", &within_the_rules)).await;
+        let caller = realm.assert_authenticated(&ecdsa.jwt_with("alice", &within_the_rules)).await;
         assert_eq!(caller.principal, "user:corp/alice");
     }
 
-    let (elsewhere, stranger) = (Provider::start().await, Signer::es256(&url));
-    elsewhere.publish(&[&stranger]);
+    let (elsewhere, attacker) = (Provider::start().await, Signer::es256(&url));
+    elsewhere.publish(&[&attacker]);
     let cases = [
         wrong_claims(ecdsa, &realm.url("unknown"), &partner),
         wrong_algorithms(rsa, ecdsa),
-        wrong_signatures(ecdsa, &stranger),
-        keys_of_its_own(ecdsa, &stranger, &elsewhere),
+        wrong_signatures(ecdsa, &attacker),
+        forbidden_headers(ecdsa, &attacker, &elsewhere),
     ]
     .concat();
     for (what, jwt) in &cases {
-        realm.refused(what, jwt).await;
-        realm.login_refused(what, Shown::Nothing, &by_jwt(jwt)).await;
+        realm.assert_rejected(what, jwt).await;
+        realm.assert_login_rejected(what, TestCredential::Nothing, &by_jwt(jwt)).await;
     }
-    let fetched = elsewhere.asked().len() + realm.bystander.asked().len();
+    let fetched = elsewhere.requests().len() + realm.bystander.requests().len();
     figure("JWTs with one flaw, each refused by three nodes in three calls", cases.len());
     figure("requests to the URLs that they name", fetched);
     assert_eq!(fetched, 0);
@@ -65,9 +65,9 @@ async fn one_flaw_gets_the_one_refusal_from_every_node(realm: &Realm) {
     let narrowed = PutIssuer { algorithms: vec![JwtAlgorithm::Es256], ..issuer };
     let narrowed = PutIssuer { keys: Some(vec![ecdsa.jwk()]), ..narrowed };
     let taken_before = rsa.jwt("alice");
-    realm.known(&taken_before).await;
+    realm.assert_authenticated(&taken_before).await;
     realm.put_issuer("corp", &narrowed).await;
-    realm.refused("an algorithm that is no longer allowed", &taken_before).await;
+    realm.assert_rejected("an algorithm that is no longer allowed", &taken_before).await;
     assert!(realm.encrypts(&ecdsa.jwt("alice")).await);
 }
 
@@ -124,7 +124,7 @@ fn wrong_algorithms(rsa: &Signer, ecdsa: &Signer) -> Cases {
     cases
 }
 
-fn wrong_signatures(key: &Signer, stranger: &Signer) -> Cases {
+fn wrong_signatures(key: &Signer, attacker: &Signer) -> Cases {
     let (claims, of_bob) = (key.claims("alice", &json!({})), key.jwt("bob"));
     let [head, _, signature] = of_bob.split('.').collect::<Vec<_>>()[..] else { unreachable!() };
     let signed = format!("{head}.{}", encoded(claims.to_string()));
@@ -132,8 +132,8 @@ fn wrong_signatures(key: &Signer, stranger: &Signer) -> Cases {
         ("the signature of other claims", format!("{signed}.{signature}")),
         ("a signature of zeros", format!("{signed}.{}", encoded([0; 64]))),
         ("no signature", format!("{signed}.")),
-        ("another key under a known kid", stranger.sign(&key.header(), &claims)),
-        ("an unknown kid", stranger.jwt("alice")),
+        ("another key under a known kid", attacker.sign(&key.header(), &claims)),
+        ("an unknown kid", attacker.jwt("alice")),
     ]
     .map(|(what, jwt)| (what.to_owned(), jwt))
     .into()
@@ -141,10 +141,10 @@ fn wrong_signatures(key: &Signer, stranger: &Signer) -> Cases {
 
 /// Returns JWTs with a `jku`, `x5u`, `jwk` or `crit` header. They must be rejected even when signed
 /// with the issuer's key.
-fn keys_of_its_own(key: &Signer, stranger: &Signer, elsewhere: &Provider) -> Cases {
+fn forbidden_headers(key: &Signer, attacker: &Signer, elsewhere: &Provider) -> Cases {
     let claims = key.claims("alice", &json!({}));
     let mut cases = Cases::new();
-    for (whose, signer) in [("a stranger's", stranger), ("the issuer's", key)] {
+    for (whose, signer) in [("a stranger's", attacker), ("the issuer's", key)] {
         for (name, value) in [
             ("jku", json!(elsewhere.jwks_url())),
             ("x5u", json!(elsewhere.jwks_url())),
@@ -173,7 +173,7 @@ fn pem(rsa: &Signer) -> String {
     format!("-----BEGIN PUBLIC KEY-----\n{}\n-----END PUBLIC KEY-----\n", lines.join("\n"))
 }
 
-async fn groups_and_a_second_factor_count_for_their_own_issuer_only(realm: &Realm) {
+async fn groups_and_a_second_factor_count_for_their_own_issuer_only(realm: &AuthFixture) {
     let (home, guest) = (Signer::es256(&realm.url("home")), Signer::eddsa(&realm.url("guest")));
     realm.put_issuer("home", &home.issuer()).await;
     realm.put_issuer("guest", &guest.issuer()).await;
@@ -184,7 +184,7 @@ async fn groups_and_a_second_factor_count_for_their_own_issuer_only(realm: &Real
     realm.put_policy("payments", with_a_second_factor).await;
 
     let both = json!({"groups": ["payments", "ops"], "amr": ["pwd", "mfa"]});
-    let caller = realm.known(&home.jwt_with("bob", &both)).await;
+    let caller = realm.assert_authenticated(&home.jwt_with("bob", &both)).await;
     assert_eq!((caller.principal.as_str(), caller.mfa), ("user:home/bob", true));
     assert_eq!(caller.groups, ["group:home/ops", "group:home/payments"]);
     assert_eq!(
@@ -207,7 +207,7 @@ async fn groups_and_a_second_factor_count_for_their_own_issuer_only(realm: &Real
     ] {
         let (jwt, what) = (key.jwt_with(subject, &claims), format!("{} {claims}", key.url));
         assert_eq!(realm.encrypts(&jwt).await, encrypts, "{subject} of {what}");
-        let session = realm.login(Shown::Nothing, &by_jwt(&jwt)).await;
+        let session = realm.login(TestCredential::Nothing, &by_jwt(&jwt)).await;
         assert_eq!(realm.encrypts(&session).await, encrypts, "a session of {subject} of {what}");
     }
 }

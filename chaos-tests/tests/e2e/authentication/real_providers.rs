@@ -8,7 +8,7 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use chaos_tests::issuer::{AUDIENCE, blank};
-use chaos_tests::joining_node::{run, said};
+use chaos_tests::joining_node::{output_text, run};
 use chaos_tests::requirements::tool;
 use client::Web;
 use serde_json::{Value, json};
@@ -17,20 +17,20 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 use wire::{Caller, IssuerKind, PutIssuer};
 
-use crate::e2e::authentication::fixture::{Realm, typed};
+use crate::e2e::authentication::fixture::{AuthFixture, from_json};
 use crate::e2e::support::figure;
 
 const CLIENT: &str = "strongroom-cli";
-const PATIENCE: Duration = Duration::from_mins(1);
+const STEP_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn people_log_in_at_the_identity_providers_of_others() {
+async fn login_works_with_third_party_identity_providers() {
     let modules = tool("STRONGROOM_IDP_MODULES");
-    let realm = Realm::start().await;
+    let realm = AuthFixture::start().await;
     let scripts = copy_scripts(&realm, &modules);
     let (mock, certified) = tokio::join!(
-        Running::start(&realm, "mock", &ALGORITHMS),
-        Running::start(&realm, "certified", &[]),
+        ProviderProcess::start(&realm, "mock", &ALGORITHMS),
+        ProviderProcess::start(&realm, "certified", &[]),
     );
     for subject in ["group:certified/ops", "user:mock/johndoe"] {
         realm.bind_user(subject).await;
@@ -54,7 +54,7 @@ const ALGORITHMS: [&str; 9] =
 
 /// Copies the provider scripts next to a `node_modules` link, because Node.js resolves modules
 /// relative to the script.
-fn copy_scripts(realm: &Realm, modules: &Path) -> PathBuf {
+fn copy_scripts(realm: &AuthFixture, modules: &Path) -> PathBuf {
     let folder = scripts(realm);
     fs::create_dir(&folder).unwrap();
     for file in ["package.json", "browser.js", "certified.js", "mock.js"] {
@@ -65,20 +65,20 @@ fn copy_scripts(realm: &Realm, modules: &Path) -> PathBuf {
     folder
 }
 
-fn scripts(realm: &Realm) -> PathBuf {
+fn scripts(realm: &AuthFixture) -> PathBuf {
     realm.cluster.folder().join("idp")
 }
 
 /// A running identity provider, registered as an issuer under its script's name.
-struct Running {
+struct ProviderProcess {
     url: String,
     _process: Child,
     /// Keeps the provider's stdout open, because it exits if a write fails.
     _output: Lines<BufReader<tokio::process::ChildStdout>>,
 }
 
-impl Running {
-    async fn start(realm: &Realm, name: &str, arguments: &[&str]) -> Self {
+impl ProviderProcess {
+    async fn start(realm: &AuthFixture, name: &str, arguments: &[&str]) -> Self {
         let mut node = Command::new("node");
         node.arg(scripts(realm).join(format!("{name}.js"))).args(arguments).kill_on_drop(true);
         let log = fs::File::create(realm.cluster.folder().join(format!("{name}.log"))).unwrap();
@@ -89,8 +89,8 @@ impl Running {
         let issuer = PutIssuer {
             url: Some(url.clone()),
             audiences: vec![CLIENT.to_owned(), AUDIENCE.to_owned()],
-            groups: typed(json!({"claim": "groups"})),
-            login: typed(json!({"client_id": CLIENT, "scopes": ["openid", "groups"]})),
+            groups: from_json(json!({"claim": "groups"})),
+            login: from_json(json!({"client_id": CLIENT, "scopes": ["openid", "groups"]})),
             ..blank(IssuerKind::Jwt)
         };
         let put = realm.put_issuer(name, &issuer).await;
@@ -101,7 +101,7 @@ impl Running {
 
 async fn next_url(lines: &mut Lines<BufReader<impl AsyncRead + Unpin>>) -> String {
     let mut before = String::new();
-    while let Some(line) = timeout(PATIENCE, lines.next_line()).await.unwrap().unwrap() {
+    while let Some(line) = timeout(STEP_TIMEOUT, lines.next_line()).await.unwrap().unwrap() {
         if let Some(start) = line.find("http://127.0.0.1:") {
             return line[start..].to_owned();
         }
@@ -111,15 +111,15 @@ async fn next_url(lines: &mut Lines<BufReader<impl AsyncRead + Unpin>>) -> Strin
 }
 
 /// A simulated CLI user with their own session directory and browser, and no token.
-struct Person<'a> {
-    realm: &'a Realm,
+struct CliUser<'a> {
+    realm: &'a AuthFixture,
     name: &'a str,
 }
 
-impl Person<'_> {
+impl CliUser<'_> {
     fn command(&self, line: &str) -> Command {
         let words: Vec<_> = line.split(' ').collect();
-        let mut command = self.realm.cluster.operator_command(&words);
+        let mut command = self.realm.cluster.cli_command(&words);
         fs::create_dir_all(self.folder()).unwrap();
         command.env_remove("STRONGROOM_TOKEN").env("XDG_RUNTIME_DIR", self.folder());
         command.current_dir(scripts(self.realm));
@@ -135,9 +135,9 @@ impl Person<'_> {
         self.folder().join("strongroom/session.json")
     }
 
-    async fn types(&self, line: &str) -> Output {
+    async fn run_cli(&self, line: &str) -> Output {
         let output = run(&mut self.command(line)).await;
-        assert!(output.status.success(), "{line}: {}", said(&output));
+        assert!(output.status.success(), "{line}: {}", output_text(&output));
         output
     }
 
@@ -148,36 +148,40 @@ impl Person<'_> {
         assert_eq!((mode(&file), mode(file.parent().unwrap())), (0o600, 0o700));
         let kept: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
         let token = kept[0]["token"].as_str().unwrap().to_owned();
-        assert!(!said(login).contains(&token), "the token is shown");
+        assert!(!output_text(login).contains(&token), "the token is shown");
 
-        let caller = self.types("whoami -o json").await.stdout;
+        let caller = self.run_cli("whoami -o json").await.stdout;
         let caller: Caller = serde_json::from_slice(&caller).unwrap();
         assert_eq!(caller.principal, format!("user:{issuer}/{}", self.name));
-        self.types("encrypt --key k package.json").await;
+        self.run_cli("encrypt --key k package.json").await;
 
-        self.types("logout").await;
-        self.realm.refused("after logout", &token).await;
+        self.run_cli("logout").await;
+        self.realm.assert_rejected("after logout", &token).await;
         assert!(!fs::read_to_string(&file).unwrap_or_default().contains(&token));
         assert!(!run(&mut self.command("whoami")).await.status.success());
     }
 }
 
-async fn by_browser(realm: &Realm, issuer: &str, name: &str) {
-    let person = Person { realm, name };
-    let login = person.types(&format!("login --issuer {issuer}")).await;
-    assert!(said(&login).contains("code_challenge_method=S256"), "{}", said(&login));
+async fn by_browser(realm: &AuthFixture, issuer: &str, name: &str) {
+    let person = CliUser { realm, name };
+    let login = person.run_cli(&format!("login --issuer {issuer}")).await;
+    assert!(output_text(&login).contains("code_challenge_method=S256"), "{}", output_text(&login));
     person.works_and_logs_out(issuer, &login).await;
 }
 
-async fn cancelled(realm: &Realm) {
-    let person = Person { realm, name: "nobody" };
+async fn cancelled(realm: &AuthFixture) {
+    let person = CliUser { realm, name: "nobody" };
     let login = run(&mut person.command("login --issuer certified")).await;
-    assert!(!login.status.success() && said(&login).contains("access_denied"), "{}", said(&login));
+    assert!(
+        !login.status.success() && output_text(&login).contains("access_denied"),
+        "{}",
+        output_text(&login)
+    );
     assert!(!person.session_file().exists());
 }
 
-async fn by_device(realm: &Realm, scripts: &Path) {
-    let person = Person { realm, name: "bob" };
+async fn by_device(realm: &AuthFixture, scripts: &Path) {
+    let person = CliUser { realm, name: "bob" };
     let mut command = person.command("login --issuer certified --device");
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut login = command.kill_on_drop(true).spawn().unwrap();
@@ -186,8 +190,8 @@ async fn by_device(realm: &Realm, scripts: &Path) {
 
     let mut phone = Command::new("node");
     let browsed = run(phone.arg(scripts.join("browser.js")).arg(url).env("PERSON", "bob")).await;
-    assert!(browsed.status.success(), "{}", said(&browsed));
-    let login = timeout(PATIENCE, login.wait_with_output()).await.unwrap().unwrap();
+    assert!(browsed.status.success(), "{}", output_text(&browsed));
+    let login = timeout(STEP_TIMEOUT, login.wait_with_output()).await.unwrap().unwrap();
     let mut rest = String::new();
     while let Some(line) = notices.next_line().await.unwrap() {
         rest += &line;
@@ -198,7 +202,7 @@ async fn by_device(realm: &Realm, scripts: &Path) {
 
 /// Checks access tokens from the OAuth client credentials grant. The mock cycles through its keys,
 /// so every algorithm is covered.
-async fn access_tokens(realm: &Realm, mock: &Running) {
+async fn access_tokens(realm: &AuthFixture, mock: &ProviderProcess) {
     let (web, url) = (Web::new(None).unwrap(), format!("{}/token", mock.url));
     let token = async |audience| {
         let form = [("grant_type", "client_credentials"), ("aud", audience)];
@@ -208,9 +212,9 @@ async fn access_tokens(realm: &Realm, mock: &Running) {
     let mut headers = std::collections::BTreeSet::new();
     for _ in ALGORITHMS {
         let jwt = token(AUDIENCE).await;
-        assert_eq!(realm.known(&jwt).await.principal, "user:mock/service");
+        assert_eq!(realm.assert_authenticated(&jwt).await.principal, "user:mock/service");
         headers.insert(jwt.split('.').next().unwrap().to_owned());
     }
     assert_eq!(headers.len(), ALGORITHMS.len(), "a key has signed twice");
-    realm.refused("a token for another audience", &token("another").await).await;
+    realm.assert_rejected("a token for another audience", &token("another").await).await;
 }

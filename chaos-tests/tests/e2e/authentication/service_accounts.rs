@@ -3,18 +3,18 @@
 
 use std::fs;
 
-use chaos_tests::issuer::{AUDIENCE, Fault, Provider, Signer};
+use chaos_tests::issuer::{AUDIENCE, Provider, ProviderFault, Signer};
 use serde_json::{Value, json};
 use wire::{Code, IssuerKind, PutIssuer, Time};
 
-use crate::e2e::authentication::fixture::{Realm, Shown, log_in};
+use crate::e2e::authentication::fixture::{AuthFixture, TestCredential, log_in};
 use crate::e2e::support::metric;
 
 const ACCOUNT: &str = "system:serviceaccount:payments:api";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_is_known_by_pasted_keys_or_by_a_review() {
-    let mut realm = Realm::start().await;
+    let mut realm = AuthFixture::start().await;
     by_pasted_keys(&realm).await;
 
     let server = Provider::start_tls().await;
@@ -53,27 +53,29 @@ fn authenticated() -> Value {
     json!({"authenticated": true, "user": user, "audiences": [AUDIENCE]})
 }
 
-async fn by_pasted_keys(realm: &Realm) {
+async fn by_pasted_keys(realm: &AuthFixture) {
     let key = Signer::rs256(&realm.url("pasted"));
     realm.put_issuer("pasted", &kubernetes(key.issuer())).await;
     realm.bind_user("group:pasted/ns:payments").await;
     let token = projected(&key, "payments", AUDIENCE);
-    let caller = realm.known(&token).await;
+    let caller = realm.assert_authenticated(&token).await;
     assert_eq!(caller.principal, format!("service:pasted/{ACCOUNT}"));
     assert_eq!(caller.groups, ["group:pasted/ns:payments"]);
     assert!(realm.encrypts(&token).await);
-    assert!(realm.encrypts(&realm.login(Shown::Nothing, &login(&token)).await).await);
+    assert!(realm.encrypts(&realm.login(TestCredential::Nothing, &login(&token)).await).await);
     assert!(!realm.encrypts(&projected(&key, "sales", AUDIENCE)).await);
-    realm.refused("a token for the API server", &projected(&key, "payments", &key.url)).await;
-    realm.refused("no service account", &key.jwt("system:node:worker-1")).await;
-    assert_eq!(realm.bystander.asked().len(), 0);
+    realm
+        .assert_rejected("a token for the API server", &projected(&key, "payments", &key.url))
+        .await;
+    realm.assert_rejected("no service account", &key.jwt("system:node:worker-1")).await;
+    assert_eq!(realm.bystander.requests().len(), 0);
 }
 
-async fn by_review_at_the_issuer(realm: &Realm, server: &Provider, key: &Signer) {
+async fn by_review_at_the_issuer(realm: &AuthFixture, server: &Provider, key: &Signer) {
     let token = projected(key, "payments", AUDIENCE);
     server.review_as(&token, authenticated());
-    realm.refused("a token that is good for a login only", &token).await;
-    let session = realm.login(Shown::Nothing, &login(&token)).await;
+    realm.assert_rejected("a token that is good for a login only", &token).await;
+    let session = realm.login(TestCredential::Nothing, &login(&token)).await;
     assert_eq!(session.principal, format!("service:reviewed/{ACCOUNT}"));
     assert!(session.expires_at.0 <= Time::now().0 + 600_000);
     assert!(realm.encrypts(&session).await);
@@ -90,13 +92,13 @@ async fn by_review_at_the_issuer(realm: &Realm, server: &Provider, key: &Signer)
         let mut status = authenticated();
         status[field] = value;
         server.review_as(&token, status);
-        realm.login_refused(what, Shown::Nothing, &login(&token)).await;
+        realm.assert_login_rejected(what, TestCredential::Nothing, &login(&token)).await;
     }
 
     // While the `TokenReview` API is down, login fails even if the token's signature is valid.
     server.review_as(&token, authenticated());
-    server.fail(Fault::Dead);
-    let client = realm.client(realm.follower().await, Shown::Nothing).await;
+    server.fail(ProviderFault::Dead);
+    let client = realm.client(realm.follower().await, TestCredential::Nothing).await;
     // Try more often than the failed-login throttle allows, to show that an outage does not count
     // towards it.
     for _ in 0..25 {
@@ -111,12 +113,16 @@ async fn by_review_at_the_issuer(realm: &Realm, server: &Provider, key: &Signer)
         Some(25)
     );
     assert!(realm.encrypts(&session).await, "no review is on the path of a use");
-    server.fail(Fault::None);
-    realm.login(Shown::Nothing, &login(&token)).await;
+    server.fail(ProviderFault::None);
+    realm.login(TestCredential::Nothing, &login(&token)).await;
     assert_eq!(warnings().await, "");
 }
 
-async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provider, key: &Signer) {
+async fn by_review_with_the_token_of_the_node(
+    realm: &mut AuthFixture,
+    other: &Provider,
+    key: &Signer,
+) {
     let (server, folder) = (Provider::start_tls().await, realm.cluster.folder());
     let (token_file, ca_file) = (folder.join("token"), folder.join("kubernetes.pem"));
     fs::write(&token_file, "of-the-node\n").unwrap();
@@ -133,7 +139,7 @@ async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provide
         format!("\n[access]\nreviewers = ['{}/={}']{table}", second.url, reviewer_file.display());
     let node = realm.follower().await;
     realm.cluster.reconfigure(node, |config| config + &table).await;
-    realm.cluster.lead(node).await;
+    realm.cluster.make_leader(node).await;
 
     // The node learns which issuer is its own Kubernetes cluster from the API server's discovery
     // document.
@@ -143,27 +149,39 @@ async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provide
         realm.put_issuer(name, &issuer).await;
     }
     let token = projected(&own, "payments", AUDIENCE);
-    realm.login_refused("the API server does not know it", Shown::Nothing, &login(&token)).await;
+    realm
+        .assert_login_rejected(
+            "the API server does not know it",
+            TestCredential::Nothing,
+            &login(&token),
+        )
+        .await;
     server.review_as(&token, authenticated());
-    let session = realm.login(Shown::Nothing, &login(&token)).await;
+    let session = realm.login(TestCredential::Nothing, &login(&token)).await;
     assert_eq!(session.principal, format!("service:own/{ACCOUNT}"));
     let reviewer = |server: &Provider| server.reviews().pop().unwrap().bearer.unwrap();
     assert_eq!(reviewer(&server), "of-the-node");
 
     // Simulate the kubelet rotating the node's service account token file.
     fs::write(&token_file, "renewed").unwrap();
-    realm.login(Shown::Nothing, &login(&token)).await;
+    realm.login(TestCredential::Nothing, &login(&token)).await;
     assert_eq!(reviewer(&server), "renewed");
-    assert_eq!(realm.bystander.asked().len(), 0);
+    assert_eq!(realm.bystander.requests().len(), 0);
 
     // The node's own token is never sent to another Kubernetes cluster, and a pod cannot log in
     // under another cluster's issuer.
     let foreign = projected(key, "payments", AUDIENCE);
     other.review_as(&foreign, authenticated());
-    realm.login(Shown::Nothing, &login(&foreign)).await;
+    realm.login(TestCredential::Nothing, &login(&foreign)).await;
     assert_eq!(reviewer(other), foreign);
     let as_another = json!({"method": "kubernetes", "jwt": token, "issuer": "second"});
-    realm.login_refused("under the name of another issuer", Shown::Nothing, &as_another).await;
+    realm
+        .assert_login_rejected(
+            "under the name of another issuer",
+            TestCredential::Nothing,
+            &as_another,
+        )
+        .await;
     assert_eq!(reviewer(&second), "of-the-reviewer");
 
     // An issuer with public keys needs no CA or JWKS URL, and must not be given the keys of the
@@ -172,6 +190,6 @@ async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provide
     let key = Signer::es256(&public.url);
     public.publish(&[&key]);
     realm.put_issuer("public", &kubernetes(public.issuer())).await;
-    realm.known(&projected(&key, "payments", AUDIENCE)).await;
-    assert!(public.asked().iter().all(|request| request.bearer.is_none()));
+    realm.assert_authenticated(&projected(&key, "payments", AUDIENCE)).await;
+    assert!(public.requests().iter().all(|request| request.bearer.is_none()));
 }

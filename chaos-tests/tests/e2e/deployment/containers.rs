@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
-use chaos_tests::containers::{Checkout, Containers, docker, enter, run, said, toolchain};
+use chaos_tests::containers::{Checkout, Containers, docker, enter, run, toolchain, try_run};
 use chaos_tests::dev_cluster::released::Release;
 use chaos_tests::random::Random;
-use chaos_tests::workload::{Amount, Load};
+use chaos_tests::workload::{Load, LoadSize};
 use tokio::time::Instant;
 
-use crate::e2e::support::{clients, figure, judge, lost, size, until};
+use crate::e2e::support::{check_history, clients, count_lost, figure, size, until};
 
-const FOUNDED_MAX: Duration = Duration::from_mins(1);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
@@ -29,14 +29,14 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
     let told = checkout.ready();
     let founded = began.elapsed();
     figure("from nothing to three voters", format!("{:.1} s", founded.as_secs_f64()));
-    assert!(founded < FOUNDED_MAX, "bootstrap took {founded:?}");
-    let cluster = Containers::of(&checkout, "docker");
+    assert!(founded < BOOTSTRAP_TIMEOUT, "bootstrap took {founded:?}");
+    let cluster = Containers::new(&checkout, "docker");
     let status = cluster.client().cluster().await.expect("it answers");
     let zones = status.nodes.iter().filter_map(|node| node.zone.as_deref());
     assert_eq!(zones.collect::<BTreeSet<_>>().len(), 3);
     assert_eq!((status.survives.nodes, status.survives.zones), (1, 1));
 
-    let answer = checkout.type_in(&commands(&told));
+    let answer = checkout.run_script(&commands(&told));
     assert!(answer.contains("attack at dawn"), "as `ready` says:\n{told}\nthe answer:\n{answer}");
     let leader = cluster.leader().await;
     let tour = format!(
@@ -47,14 +47,14 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
             strongroom decrypt noon.sealed",
         leader + 1
     );
-    assert!(checkout.type_in(&tour).ends_with("attack at noon\n"));
+    assert!(checkout.run_script(&tour).ends_with("attack at noon\n"));
     cluster.start(leader);
     cluster.await_serving(leader).await;
 
     let rounds = size("CHAOS_ROUNDS", 1);
-    let amount = Amount { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 1500) };
+    let amount = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 1500) };
     let mut load = Load::values(&cluster, clients(4), amount, seed);
-    let ledger = load.ledger.clone();
+    let ledger = load.acknowledged.clone();
     let mut due = 0;
     for _ in 0..rounds {
         for fault in [Fault::Kill, Fault::Disconnect] {
@@ -82,11 +82,11 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
     }
     until("all are made", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
     load.stop().await;
-    let missing = lost(&cluster, &load, 0).await;
+    let missing = count_lost(&cluster, &load, 0).await;
     figure("nodes killed and nodes disconnected", rounds);
     figure("values acknowledged", ledger.size().1);
     figure("acknowledged and lost", missing);
-    judge("containers", seed, &load.recorder.history());
+    check_history("containers", seed, &load.recorder.history());
     assert_eq!(missing, 0, "acknowledged keys and values must be good through every node");
 
     run(&mut checkout.compose(&["down"]));
@@ -94,7 +94,7 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
     checkout.ready();
     let again = cluster.client().cluster().await.expect("it answers");
     assert_eq!(again.cluster_id, status.cluster_id);
-    assert_eq!(lost(&cluster, &load, 100).await, 0, "after `down` and `up`");
+    assert_eq!(count_lost(&cluster, &load, 100).await, 0, "after `down` and `up`");
 }
 
 #[derive(Clone, Copy)]
@@ -116,14 +116,14 @@ async fn volumes_of_the_release_come_up_as_the_same_cluster() {
     let program = Release::V0_1.program();
     let checkout = Checkout::fresh();
     checkout.as_released(&program);
-    let said = checkout.type_in(include_str!("containers/found_by_hand.sh"));
+    let said = checkout.run_script(include_str!("containers/found_by_hand.sh"));
     let cluster_id = said.lines().last().expect("an id");
 
     checkout.update();
     run(&mut checkout.compose(&["up", "--detach", "--build"]));
     let told = checkout.ready();
     assert!(told.contains("founded by hand"), "{told}");
-    let looked = checkout.type_in(
+    let looked = checkout.run_script(
         ". ./env
             strongroom decrypt dusk.sealed
             strongroom cluster status --output json",
@@ -141,7 +141,7 @@ async fn the_lean_image_has_no_shell() {
     run(checkout.build("lean", "strongroom:lean").env("DOCKER_BUILDKIT", "1"));
     let version = run(&mut docker(&["run", "--rm", "--read-only", "strongroom:lean", "--version"]));
     assert!(version.starts_with("strongroom "), "{version}");
-    let shell = said(&mut docker(&["run", "--rm", "--entrypoint", "sh", "strongroom:lean"]));
+    let shell = try_run(&mut docker(&["run", "--rm", "--entrypoint", "sh", "strongroom:lean"]));
     assert!(
         shell.is_err_and(|why| why.to_string().contains("not found")),
         "the lean image has a shell"
@@ -156,9 +156,9 @@ async fn softhsm_tokens_found_a_cluster_of_their_own() {
     let checkout = Checkout::fresh().with_softhsm();
     run(&mut checkout.compose(&["build"]));
     run(&mut checkout.compose(&["up", "--detach"]));
-    let answer = checkout.type_in(&commands(&checkout.ready()));
+    let answer = checkout.run_script(&commands(&checkout.ready()));
     assert!(answer.contains("attack at dawn"), "{answer}");
-    let cluster = Containers::of(&checkout, "docker/softhsm");
+    let cluster = Containers::new(&checkout, "docker/softhsm");
     for node in cluster.client().cluster().await.expect("it answers").nodes {
         assert_eq!(node.hsm.map(|hsm| hsm.kind.to_string()).as_deref(), Some("pkcs11"));
     }

@@ -10,8 +10,8 @@ use std::process::Output;
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::binary;
-use chaos_tests::kube::callers::{Access, Callers};
-use chaos_tests::kube::controller::Rules;
+use chaos_tests::kube::callers::{ServiceEndpoint, ServiceWorkload};
+use chaos_tests::kube::controller::RolloutRules;
 use chaos_tests::kube::helm::Chart;
 use chaos_tests::kube::{Kubernetes, NAMESPACE, Version};
 use chaos_tests::random::Random;
@@ -20,12 +20,12 @@ use tokio::time::{Instant, sleep, timeout};
 use wire::{ClusterStatus, Role};
 
 use self::released::{install_released, released};
-use crate::e2e::support::{clients, figure, judge, size};
+use crate::e2e::support::{check_history, clients, figure, size};
 
 /// The name that the chart gives to the `StatefulSet` and the client-facing Service.
 const NAME: &str = "demo-strongroom";
-pub(crate) const INSTALL_MAX: Duration = Duration::from_mins(1);
-const ROLLOUT_MAX: Duration = Duration::from_mins(5);
+pub(crate) const INSTALL_TIMEOUT: Duration = Duration::from_mins(1);
+const ROLLOUT_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Runs `helm install`, then the commands from the chart's post-install notes, unchanged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -33,20 +33,20 @@ async fn an_install_ends_in_a_cluster_that_encrypts() {
     let kube = Kubernetes::start(Version { zones: &["a", "b", "c"], ..Version::default() });
     let (chart, began) = (chart(), Instant::now());
     kube.helm(&chart, &json!({})).await.expect("it installs");
-    kube.wait(INSTALL_MAX).await;
+    kube.wait(INSTALL_TIMEOUT).await;
     figure("seconds of helm install --wait", began.elapsed().as_secs());
 
     let notes = kube.notes(&chart, &json!({})).await;
     let typed = commands(&notes);
     let typed = typed.split("kubectl -n kms create secret").next().expect("it has a beginning");
-    let said = finished(&kube.type_in(typed).await);
+    let said = expect_stdout(&kube.run_script(typed).await);
     figure("seconds from an install to the first encryption", began.elapsed().as_secs());
     assert!(said.contains("attack at dawn") && said.contains("ciphertext"), "{said}");
 
-    let access = access_in_hand(&kube).await;
-    let status = until_whole(&access, 3, INSTALL_MAX).await;
+    let access = load_credentials(&kube).await;
+    let status = await_voters(&access, 3, INSTALL_TIMEOUT).await;
     figure("seconds from an install to three voters, at most", began.elapsed().as_secs());
-    assert!(began.elapsed() < INSTALL_MAX, "{:?}", began.elapsed());
+    assert!(began.elapsed() < INSTALL_TIMEOUT, "{:?}", began.elapsed());
     let mut zones: Vec<_> = status.nodes.iter().filter_map(|node| node.zone.as_deref()).collect();
     zones.sort_unstable();
     assert_eq!(zones, ["a", "b", "c"], "each has the zone of its machine");
@@ -54,7 +54,7 @@ async fn an_install_ends_in_a_cluster_that_encrypts() {
     // Reinstalling on the same volumes must bring back the same cluster.
     kube.uninstall().await;
     kube.helm(&chart, &json!({})).await.expect("it installs again");
-    let again = until_whole(&access, 3, INSTALL_MAX).await;
+    let again = await_voters(&access, 3, INSTALL_TIMEOUT).await;
     assert_eq!(again.cluster_id, status.cluster_id);
 }
 
@@ -68,7 +68,7 @@ pub(crate) async fn first_encryption() -> (Duration, usize) {
     let encrypts = "strongroom encrypt";
     let at = typed.find(encrypts).expect("the notes encrypt something");
     let typed = &typed[..at + typed[at..].find('\n').expect("the line ends")];
-    let said = finished(&kube.type_in(typed).await);
+    let said = expect_stdout(&kube.run_script(typed).await);
     assert!(said.contains("attack at dawn"), "{said}");
     let goes_on = |line: &&str| line.starts_with([' ', '}']);
     (began.elapsed(), 1 + typed.lines().filter(|line| !goes_on(line)).count())
@@ -81,13 +81,13 @@ async fn the_released_chart_is_upgraded_under_load() {
     let seed = Random::seed();
     let kube = Kubernetes::start(Version::default());
     let access = install_released(&kube, &released).await;
-    let before = until_whole(&access, 3, INSTALL_MAX).await;
-    let mut callers = Callers::start(&access, clients(16), seed);
-    work(&callers, 300).await;
+    let before = await_voters(&access, 3, INSTALL_TIMEOUT).await;
+    let mut callers = ServiceWorkload::start(&access, clients(16), seed);
+    await_operations(&callers, 300).await;
     kube.helm(&chart(), &json!({})).await.expect("it upgrades");
-    figure("seconds of the upgrade", kube.wait(ROLLOUT_MAX).await.as_secs());
-    work(&callers, 300).await;
-    let after = until_whole(&access, 3, INSTALL_MAX).await;
+    figure("seconds of the upgrade", kube.wait(ROLLOUT_TIMEOUT).await.as_secs());
+    await_operations(&callers, 300).await;
+    let after = await_voters(&access, 3, INSTALL_TIMEOUT).await;
     assert_eq!(after.cluster_id, before.cluster_id);
     finish("upgrade", seed, &mut callers).await;
 }
@@ -96,22 +96,24 @@ async fn the_released_chart_is_upgraded_under_load() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollouts_and_scaling_fail_no_request() {
     let seed = Random::seed();
-    for rules in [Rules::Before137, Rules::From137].into_iter().take(size("CHAOS_VERSIONS", 1)) {
+    for rules in
+        [RolloutRules::Before137, RolloutRules::From137].into_iter().take(size("CHAOS_VERSIONS", 1))
+    {
         let kube = Kubernetes::start(Version { rules, ..Version::default() });
         let chart = chart();
         kube.helm(&chart, &json!({})).await.expect("it installs");
-        let access = first_access(&kube).await;
-        until_whole(&access, 3, INSTALL_MAX).await;
-        kube.wait(INSTALL_MAX).await;
-        let mut callers = Callers::start(&access, clients(16), seed);
-        work(&callers, 300).await;
+        let access = fetch_credentials(&kube).await;
+        await_voters(&access, 3, INSTALL_TIMEOUT).await;
+        kube.wait(INSTALL_TIMEOUT).await;
+        let mut callers = ServiceWorkload::start(&access, clients(16), seed);
+        await_operations(&callers, 300).await;
 
         // Rolling restarts are off by default, because the update below and the drain tests already
         // replace nodes one by one.
         for _ in 0..size("CHAOS_RESTARTS", 0) {
             let restart = format!("kubectl -n {NAMESPACE} rollout restart statefulset/{NAME}");
-            finished(&kube.type_in(&restart).await);
-            figure("seconds of a rolling restart", kube.wait(ROLLOUT_MAX).await.as_secs());
+            expect_stdout(&kube.run_script(&restart).await);
+            figure("seconds of a rolling restart", kube.wait(ROLLOUT_TIMEOUT).await.as_secs());
             nothing_failed("a rolling restart", seed, &callers);
         }
 
@@ -122,8 +124,8 @@ async fn rollouts_and_scaling_fail_no_request() {
             let values = json!({"replicas": replicas, "podAnnotations": {"build": "2"}});
             let began = Instant::now();
             kube.helm(&chart, &values).await.expect("it scales");
-            kube.wait(ROLLOUT_MAX).await;
-            until_whole(&access, replicas, ROLLOUT_MAX).await;
+            kube.wait(ROLLOUT_TIMEOUT).await;
+            await_voters(&access, replicas, ROLLOUT_TIMEOUT).await;
             figure(&format!("seconds to {replicas} voters"), began.elapsed().as_secs());
         }
         finish("rollouts", seed, &mut callers).await;
@@ -132,22 +134,25 @@ async fn rollouts_and_scaling_fail_no_request() {
 
 /// Disconnects node 0 during an upgrade. The pod that Kubernetes deletes must keep running until
 /// node 0 is back, to preserve quorum.
-async fn update_with_one_down(kube: &Kubernetes, chart: &Chart, callers: &Callers) {
-    kube.cut(0, true).await;
-    until("callers are sent elsewhere", INSTALL_MAX, || !kube.is_called(0)).await;
+async fn update_with_one_down(kube: &Kubernetes, chart: &Chart, callers: &ServiceWorkload) {
+    kube.set_partitioned(0, true).await;
+    until("callers are sent elsewhere", INSTALL_TIMEOUT, || !kube.receives_traffic(0)).await;
     // Requests routed to the disconnected node have failed until now. Count only later failures
     // against the update.
     figure("failed after one repeat while the node was lost", callers.failed().len());
-    callers.begin_anew();
+    callers.reset_failures();
     kube.helm(chart, &json!({"podAnnotations": {"build": "2"}})).await.expect("it upgrades");
-    work(callers, 500).await;
-    kube.cut(0, false).await;
-    figure("seconds of an update once the node is back", kube.wait(ROLLOUT_MAX).await.as_secs());
+    await_operations(callers, 500).await;
+    kube.set_partitioned(0, false).await;
+    figure(
+        "seconds of an update once the node is back",
+        kube.wait(ROLLOUT_TIMEOUT).await.as_secs(),
+    );
 }
 
 /// Kills containers and hosts at random times during bootstrap. Exactly one cluster must result.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_founding_outlives_kills_at_any_moment() {
+async fn bootstrap_survives_kills_at_any_moment() {
     let seed = Random::seed();
     let (mut random, chart) = (Random::new(seed), chart());
     let rounds = size("CHAOS_ROUNDS", 2);
@@ -156,7 +161,7 @@ async fn a_founding_outlives_kills_at_any_moment() {
         println!("round {round}");
         let kube = Kubernetes::start(Version::default());
         kube.helm(&chart, &json!({})).await.expect("it installs");
-        until("all pods are there", INSTALL_MAX, || kube.pods().len() == 3).await;
+        until("all pods are there", INSTALL_TIMEOUT, || kube.pods().len() == 3).await;
         let mut volume_lost = false;
         for _ in 0..random.within(1..5) {
             sleep(Duration::from_millis(random.within(0..2500))).await;
@@ -165,16 +170,16 @@ async fn a_founding_outlives_kills_at_any_moment() {
             // manual recovery, so avoid that.
             let all_admitted = kube.log(&format!("{NAME}-0")).matches("AdmitGranted").count() > 1;
             match random.within(0..4) {
-                0 => kube.lose(pod),
-                1 if volume_lost && all_admitted => kube.lose(pod),
+                0 => kube.lose_host(pod),
+                1 if volume_lost && all_admitted => kube.lose_host(pod),
                 1 => {
                     volume_lost = true;
-                    kube.lose_with_volume(pod);
+                    kube.lose_host_and_volume(pod);
                 }
                 _ => kube.kill(pod),
             }
             kills += 1;
-            until("all pods are there", INSTALL_MAX, || kube.pods().len() == 3).await;
+            until("all pods are there", INSTALL_TIMEOUT, || kube.pods().len() == 3).await;
         }
         let began = Instant::now();
         one_cluster(&kube).await;
@@ -188,26 +193,26 @@ async fn a_founding_outlives_kills_at_any_moment() {
 /// The bootstrapping node loses its volume while there are only two voters. The cluster was never
 /// used, so the nodes abandon it and bootstrap a new one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_founding_that_lost_its_quorum_begins_again() {
-    let kube = founded_by_two().await;
-    kube.lose_with_volume(0);
-    kube.cut(2, false).await;
+async fn bootstrap_restarts_after_losing_quorum() {
+    let kube = bootstrap_two_voters().await;
+    kube.lose_host_and_volume(0);
+    kube.set_partitioned(2, false).await;
     one_cluster(&kube).await;
 }
 
 /// Returns a cluster with two voters and its internal keys created. Pod 2 is partitioned after
 /// reporting an empty volume but before joining.
-async fn founded_by_two() -> Kubernetes {
+async fn bootstrap_two_voters() -> Kubernetes {
     for _ in 0..5 {
         let kube = Kubernetes::start(Version::default());
         kube.helm(&chart(), &json!({})).await.expect("it installs");
         let logged = |what: &str| kube.log(&format!("{NAME}-0")).contains(what);
         let changed = |subject: &str| logged(&format!(r#""subject":"{subject}""#));
-        until("the founding", INSTALL_MAX, || logged("this node founds the cluster")).await;
-        kube.cut(2, true).await;
+        until("the founding", INSTALL_TIMEOUT, || logged("this node founds the cluster")).await;
+        kube.set_partitioned(2, true).await;
         let was_quicker = || changed(&format!("{NAME}-2"));
         let two_vote = || logged("a member votes") && changed("lineage");
-        until("two voters", INSTALL_MAX, || two_vote() || was_quicker()).await;
+        until("two voters", INSTALL_TIMEOUT, || two_vote() || was_quicker()).await;
         if !was_quicker() {
             return kube;
         }
@@ -218,7 +223,7 @@ async fn founded_by_two() -> Kubernetes {
 /// Two nodes lose their volumes while the third is partitioned. They must wait instead of
 /// bootstrapping a second cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_majority_founds_no_second_cluster() {
+async fn a_lost_majority_does_not_bootstrap_a_second_cluster() {
     let seed = Random::seed();
     let (mut random, chart) = (Random::new(seed), chart());
     let rounds = size("CHAOS_LOSSES", 1);
@@ -226,19 +231,19 @@ async fn a_lost_majority_founds_no_second_cluster() {
         println!("round {round}");
         let kube = Kubernetes::start(Version::default());
         kube.helm(&chart, &json!({})).await.expect("it installs");
-        let access = first_access(&kube).await;
-        let before = until_whole(&access, 3, INSTALL_MAX).await;
+        let access = fetch_credentials(&kube).await;
+        let before = await_voters(&access, 3, INSTALL_TIMEOUT).await;
         let client = access.client();
         let body = wire::CreateKey { name: "kept".into(), ..wire::CreateKey::default() };
         client.create_key(&body).await.expect("it serves");
 
         let left = random.index(3);
         let lost: Vec<_> = (0..3).filter(|pod| *pod != left).collect();
-        kube.cut(left, true).await;
+        kube.set_partitioned(left, true).await;
         for pod in &lost {
-            kube.lose_with_volume(*pod);
+            kube.lose_host_and_volume(*pod);
         }
-        until("both are back", INSTALL_MAX, || kube.pods().len() == 3).await;
+        until("both are back", INSTALL_TIMEOUT, || kube.pods().len() == 3).await;
         let quiet_until = Instant::now() + Duration::from_secs(random.within(4..12));
         while Instant::now() < quiet_until {
             for pod in &lost {
@@ -247,10 +252,10 @@ async fn a_lost_majority_founds_no_second_cluster() {
             }
             sleep(Duration::from_millis(200)).await;
         }
-        kube.cut(left, false).await;
+        kube.set_partitioned(left, false).await;
 
         recover(&kube, &chart, left, &lost).await;
-        let after = until_whole(&access, 3, ROLLOUT_MAX).await;
+        let after = await_voters(&access, 3, ROLLOUT_TIMEOUT).await;
         assert_eq!(after.lineage_id, before.lineage_id);
         client.key("kept").await.expect("what was acknowledged is there");
     }
@@ -260,17 +265,17 @@ async fn a_lost_majority_founds_no_second_cluster() {
 /// Follows the quorum-loss recovery procedure from the chart's manual.
 async fn recover(kube: &Kubernetes, chart: &Chart, left: usize, lost: &[usize]) {
     let gone: Vec<_> = lost.iter().map(|pod| format!("{NAME}-{pod}")).collect();
-    kube.scale_to_nothing().await;
+    kube.scale_to_zero().await;
     kube.helm(chart, &json!({"maintenance": true})).await.expect("its pods hold the volumes");
-    kube.wait(INSTALL_MAX).await;
+    kube.wait(INSTALL_TIMEOUT).await;
     let recover = format!(
         "kubectl -n {NAMESPACE} exec -i {NAME}-{left} -- strongroom recover --operator-key /dev/stdin \
          --i-know-that-these-nodes-are-gone {} < operator.pem",
         gone.join(",")
     );
-    let said = finished(&kube.type_in(&recover).await);
+    let said = expect_stdout(&kube.run_script(&recover).await);
     assert!(said.contains("cluster_id"), "{said}");
-    kube.scale_to_nothing().await;
+    kube.scale_to_zero().await;
     kube.helm(chart, &json!({})).await.expect("it serves again");
 }
 
@@ -290,31 +295,31 @@ fn commands(notes: &str) -> String {
 
 /// Fetches the first admin token of an auto-bootstrapped cluster with `strongroom init`, as the
 /// chart's notes describe.
-async fn first_access(kube: &Kubernetes) -> Access {
+async fn fetch_credentials(kube: &Kubernetes) -> ServiceEndpoint {
     let init = format!(
         "until kubectl -n {NAMESPACE} exec {NAME}-0 -- strongroom init --operator-key - --shell \
          >strongroom.env 2>said; do sleep 0.2; done"
     );
-    let answer = timeout(INSTALL_MAX, kube.type_in(&init)).await.unwrap_or_else(|_| {
-        let said = std::fs::read_to_string(kube.operator().join("said"));
+    let answer = timeout(INSTALL_TIMEOUT, kube.run_script(&init)).await.unwrap_or_else(|_| {
+        let said = std::fs::read_to_string(kube.operator_dir().join("said"));
         panic!("no first token: {said:?}")
     });
-    finished(&answer);
-    access_in_hand(kube).await
+    expect_stdout(&answer);
+    load_credentials(kube).await
 }
 
 /// Loads the token and CA from `strongroom.env`, and saves the operator key from it as
 /// `operator.pem`.
-async fn access_in_hand(kube: &Kubernetes) -> Access {
+async fn load_credentials(kube: &Kubernetes) -> ServiceEndpoint {
     let script = ". ./strongroom.env; printf '%s' \"$STRONGROOM_OPERATOR_KEY\" >operator.pem; \
                   printf '%s' \"$STRONGROOM_CACERT\" >ca.pem; printf '%s' \"$STRONGROOM_TOKEN\"";
-    let token = finished(&kube.type_in(script).await);
-    let ca = std::fs::read_to_string(kube.operator().join("ca.pem")).expect("it is written");
-    Access { address: kube.outside(NAME, 8443), ca, token }
+    let token = expect_stdout(&kube.run_script(script).await);
+    let ca = std::fs::read_to_string(kube.operator_dir().join("ca.pem")).expect("it is written");
+    ServiceEndpoint { address: kube.external_address(NAME, 8443), ca, token }
 }
 
 /// Waits until the cluster consists of exactly `voters` voters, all caught up.
-async fn until_whole(access: &Access, voters: usize, limit: Duration) -> ClusterStatus {
+async fn await_voters(access: &ServiceEndpoint, voters: usize, limit: Duration) -> ClusterStatus {
     let (client, give_up) = (access.client(), Instant::now() + limit);
     loop {
         let status = client.cluster().await;
@@ -333,9 +338,9 @@ async fn until_whole(access: &Access, voters: usize, limit: Duration) -> Cluster
 
 /// Asserts that all nodes belong to one cluster with three voters.
 async fn one_cluster(kube: &Kubernetes) {
-    kube.wait(ROLLOUT_MAX).await;
-    let access = first_access(kube).await;
-    let status = until_whole(&access, 3, ROLLOUT_MAX).await;
+    kube.wait(ROLLOUT_TIMEOUT).await;
+    let access = fetch_credentials(kube).await;
+    let status = await_voters(&access, 3, ROLLOUT_TIMEOUT).await;
     for pod in 0..3 {
         // Query each pod directly. A pod in a different cluster would reject this token.
         let token = format!("STRONGROOM_TOKEN={}", access.token);
@@ -349,7 +354,7 @@ async fn one_cluster(kube: &Kubernetes) {
             "json",
             "status",
         ];
-        let said = finished(&kube.exec(&format!("{NAME}-{pod}"), &words).await);
+        let said = expect_stdout(&kube.exec(&format!("{NAME}-{pod}"), &words).await);
         assert!(said.contains(&status.cluster_id), "{NAME}-{pod}: {said}");
     }
 }
@@ -364,37 +369,37 @@ pub(crate) async fn until(what: &str, limit: Duration, holds: impl Fn() -> bool)
 }
 
 /// Waits until the clients have completed `operations` more requests.
-async fn work(callers: &Callers, operations: usize) {
+async fn await_operations(callers: &ServiceWorkload, operations: usize) {
     let enough = callers.done() + operations;
-    let give_up = Instant::now() + ROLLOUT_MAX;
+    let give_up = Instant::now() + ROLLOUT_TIMEOUT;
     while callers.done() < enough {
         assert!(Instant::now() < give_up, "{:?}", callers.failed());
         sleep(Duration::from_millis(50)).await;
     }
 }
 
-fn nothing_failed(what: &str, seed: u64, callers: &Callers) {
+fn nothing_failed(what: &str, seed: u64, callers: &ServiceWorkload) {
     let failed = callers.failed();
     assert!(failed.is_empty(), "{what}, CHAOS_SEED={seed}: {failed:#?}");
 }
 
 /// Stops the callers and asserts that no request failed twice and nothing is lost.
-async fn finish(what: &str, seed: u64, callers: &mut Callers) {
+async fn finish(what: &str, seed: u64, callers: &mut ServiceWorkload) {
     callers.stop().await;
     let (acknowledged, lost) = callers.lost().await;
     let failed = callers.failed().len();
     figure(&format!("{what}: operations"), callers.done());
-    figure(&format!("{what}: saved by one repeat"), callers.repeated() - failed);
+    figure(&format!("{what}: saved by one repeat"), callers.retried() - failed);
     figure(&format!("{what}: failed after one repeat"), failed);
     figure(&format!("{what}: acknowledged"), acknowledged);
     figure(&format!("{what}: acknowledged and lost"), lost);
-    judge(&format!("deploy-{what}"), seed, &callers.recorder().history());
+    check_history(&format!("deploy-{what}"), seed, &callers.recorder().history());
     assert_eq!(lost, 0);
     nothing_failed(what, seed, callers);
 }
 
 /// The output of a command that must have succeeded.
-pub(crate) fn finished(output: &Output) -> String {
+pub(crate) fn expect_stdout(output: &Output) -> String {
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{}: {said}", output.status);
     String::from_utf8_lossy(&output.stdout).into_owned()

@@ -5,19 +5,19 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Signal, binary, reserve_address};
-use chaos_tests::joining_node::{Home, run, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, Signal, binary, reserve_address};
+use chaos_tests::joining_node::{NodeFiles, output_text, run};
 use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::e2e::support::{until, until_status};
 
-const SOON: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_signal_but_those_that_say_so_ends_a_node() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+async fn only_termination_signals_stop_a_node() {
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
     let signals =
         [Signal::HUP, Signal::USR1, Signal::USR2, Signal::ALARM, Signal::PROF, Signal::XFSZ];
@@ -26,11 +26,11 @@ async fn no_signal_but_those_that_say_so_ends_a_node() {
     }
     // A fatal signal would have killed the node before it answers this health check.
     cluster.await_serving(leader).await;
-    assert!(cluster.runs(leader));
+    assert!(cluster.is_running(leader));
     assert_eq!(cluster.leader().await, leader, "it leads on");
 
     cluster.signal(leader, Signal::QUIT);
-    let log = cluster.await_own_end(leader, SOON).await;
+    let log = cluster.await_self_exit(leader, WAIT_TIMEOUT).await;
     let log = log + &fs::read_to_string(server_log(&cluster, leader)).unwrap();
     assert!(log.contains("leadership was handed over"), "{log}");
 }
@@ -38,14 +38,14 @@ async fn no_signal_but_those_that_say_so_ends_a_node() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_is_moved_away_and_its_level_changes_while_the_node_runs() {
     let folder = tempfile::tempdir().unwrap();
-    let home = Home::make(folder.path(), "n1", Hsm::Embedded);
+    let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
     let (log, aside) = (folder.path().join("node.log"), folder.path().join("node.log.1"));
     add(&home.config, &format!("[log]\nfile = '{}'\n", log.display()));
     let newcomer = home.serve().await;
     let level = |level: &'static [&'static str]| {
         let mut command = Command::new(binary());
-        command.arg("log-level").args(level).arg("--config").arg(&newcomer.home.config);
-        async move { said(&run(&mut command).await) }
+        command.arg("log-level").args(level).arg("--config").arg(&newcomer.files.config);
+        async move { output_text(&run(&mut command).await) }
     };
     assert_eq!(level(&[]).await, "info\n");
     assert_eq!(level(&["info,raft_store=debug"]).await, "info,raft_store=debug\n");
@@ -53,8 +53,10 @@ async fn a_log_is_moved_away_and_its_level_changes_while_the_node_runs() {
 
     fs::rename(&log, &aside).unwrap();
     newcomer.signal(Signal::HUP);
-    until("a new file", SOON, || fs::read_to_string(&log).is_ok_and(|it| it.contains("reloaded")))
-        .await;
+    until("a new file", WAIT_TIMEOUT, || {
+        fs::read_to_string(&log).is_ok_and(|it| it.contains("reloaded"))
+    })
+    .await;
     let first = fs::read_to_string(&aside).unwrap();
     assert!(
         first.contains("belongs to no cluster yet")
@@ -66,13 +68,13 @@ async fn a_log_is_moved_away_and_its_level_changes_while_the_node_runs() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_stderr_is_lost_goes_on() {
     let folder = tempfile::tempdir().unwrap();
-    let home = Home::make(folder.path(), "n1", Hsm::Embedded);
+    let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
     let (reader, writer) = std::io::pipe().unwrap();
     let mut command = Command::new(binary());
     command.arg("server").arg("--config").arg(&home.config).stderr(writer).kill_on_drop(true);
     let mut server = command.spawn().unwrap();
     drop((command, reader));
-    let give_up = Instant::now() + SOON;
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     while chaos_tests::joining_node::health(&home.config).await.stdout != b"uninitialised\n" {
         assert!(server.try_wait().unwrap().is_none() && Instant::now() < give_up);
         sleep(Duration::from_millis(50)).await;
@@ -81,14 +83,15 @@ async fn a_node_whose_stderr_is_lost_goes_on() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_is_one_line_in_the_log_and_a_lost_log_stops_no_rotation() {
-    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     for _ in 0..5 {
         std::net::TcpStream::connect(&cluster.nodes[0].peer_address).unwrap();
     }
-    assert!(cluster.operator(&["key", "create", "ledger"]).await.status.success());
+    assert!(cluster.run_cli(&["key", "create", "ledger"]).await.status.success());
     let epoch = cluster.status().await.kek.epoch;
     cluster.terminate(0);
-    cluster.await_end(0).await;
+    cluster.await_exit(0).await;
     let log = fs::read_to_string(server_log(&cluster, 0)).unwrap();
     let is_created =
         |line: &&str| line.contains("CreateKey") && !line.contains(r#""by":"cluster""#);
@@ -105,7 +108,7 @@ async fn a_change_is_one_line_in_the_log_and_a_lost_log_stops_no_rotation() {
     cluster.await_serving(0).await;
     drop(server.stderr.take());
     cluster.client().rotate_kek().await.unwrap();
-    until_status(&cluster, "the rotation ends", SOON, |it| {
+    until_status(&cluster, "the rotation ends", WAIT_TIMEOUT, |it| {
         it.kek.epoch > epoch && it.kek.rewrapped == it.kek.total
     })
     .await;
@@ -113,9 +116,9 @@ async fn a_change_is_one_line_in_the_log_and_a_lost_log_stops_no_rotation() {
 
 /// A node must exit on a fatal error even if its stderr is a full pipe that is never read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_has_to_end_does_so_though_nobody_reads_its_stderr() {
+async fn a_node_exits_even_if_stderr_is_blocked() {
     let folder = tempfile::tempdir().unwrap();
-    let home = Home::make(folder.path(), "n1", Hsm::Embedded);
+    let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
     fs::write(&home.data_dir, "no folder").unwrap();
     let (_reader, mut writer) = std::io::pipe().unwrap();
     let held = writer.try_clone().unwrap();
@@ -125,14 +128,14 @@ async fn a_node_that_has_to_end_does_so_though_nobody_reads_its_stderr() {
     let mut command = Command::new(binary());
     command.arg("server").arg("--config").arg(&home.config).stderr(held).kill_on_drop(true);
     let mut server = command.spawn().unwrap();
-    let ended = timeout(SOON, server.wait()).await.expect("it ends").unwrap();
+    let ended = timeout(WAIT_TIMEOUT, server.wait()).await.expect("it ends").unwrap();
     assert_eq!(ended.code(), Some(1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_init_system_is_told_what_a_restart_can_not_mend() {
+async fn exit_codes_identify_errors_that_a_restart_cannot_fix() {
     let folder = tempfile::tempdir().unwrap();
-    let home = Home::make(folder.path(), "n1", Hsm::Embedded);
+    let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
     let bad = folder.path().join("bad.toml");
     fs::write(&bad, "[node]\n").unwrap();
     let foreign = folder.path().join("foreign.toml");
@@ -151,7 +154,7 @@ async fn an_init_system_is_told_what_a_restart_can_not_mend() {
     ] {
         let mut command = Command::new(binary());
         let output = run(command.arg("server").arg("--config").arg(config).args(flags)).await;
-        assert_eq!(output.status.code(), Some(code), "{flags:?}: {}", said(&output));
+        assert_eq!(output.status.code(), Some(code), "{flags:?}: {}", output_text(&output));
     }
 
     for words in [
@@ -163,7 +166,7 @@ async fn an_init_system_is_told_what_a_restart_can_not_mend() {
         let mut command = Command::new(binary());
         command.args(words).arg("--sysexits").arg("--config").arg(&bad).current_dir(folder.path());
         let output = run(&mut command).await;
-        assert_eq!(output.status.code(), Some(78), "{words:?}: {}", said(&output));
+        assert_eq!(output.status.code(), Some(78), "{words:?}: {}", output_text(&output));
     }
 
     // With a wrong HSM PIN, the server waits for a new one instead of exiting.
@@ -177,20 +180,20 @@ async fn an_init_system_is_told_what_a_restart_can_not_mend() {
     let mut stderr = tokio::io::BufReader::new(server.stderr.take().unwrap());
     while !told.contains("waits for another PIN") {
         let line = tokio::io::AsyncBufReadExt::read_line(&mut stderr, &mut told);
-        assert!(timeout(SOON, line).await.unwrap().unwrap() > 0, "it ended: {told}");
+        assert!(timeout(WAIT_TIMEOUT, line).await.unwrap().unwrap() > 0, "it ended: {told}");
     }
     assert!(server.try_wait().unwrap().is_none());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_node_says_so() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
     let removed = (leader + 1) % 3;
     let name = cluster.nodes[removed].id.to_string();
-    let output = cluster.operator(&["cluster", "remove", &name, "--force", "--yes"]).await;
-    assert!(output.status.success(), "{}", said(&output));
-    let give_up = Instant::now() + SOON;
+    let output = cluster.run_cli(&["cluster", "remove", &name, "--force", "--yes"]).await;
+    assert!(output.status.success(), "{}", output_text(&output));
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     loop {
         let health = health(&cluster, removed).await;
         if health["removed"] == true && health["phase"] != "serving" {
@@ -199,7 +202,7 @@ async fn a_removed_node_says_so() {
         assert!(Instant::now() < give_up, "{health}");
         sleep(Duration::from_millis(100)).await;
     }
-    assert!(cluster.runs(removed), "it waits to be ended");
+    assert!(cluster.is_running(removed), "it waits to be ended");
     // A removed node rejects even stale reads, because it no longer learns of token revocations.
     let stale = cluster.direct(removed).stale_cluster().await.unwrap_err();
     assert_eq!(stale.code(), Some(wire::Code::NoLeader), "{stale}");
@@ -207,7 +210,7 @@ async fn a_removed_node_says_so() {
     let mut join = chaos_tests::joining_node::join_command(config, ["127.0.0.1:1"], "sj.x");
     let output = run(join.arg("--sysexits")).await;
     assert_eq!(output.status.code(), Some(69));
-    let said = said(&output);
+    let said = output_text(&output);
     assert!(!output.status.success() && said.contains("was removed from its cluster"), "{said}");
 }
 
@@ -215,7 +218,7 @@ async fn a_removed_node_says_so() {
 /// `peers.moved` must supply the new ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_members_move_at_once() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let moved: Vec<_> = (0..3).map(|_| reserve_address().to_string()).collect();
     let names = cluster.nodes.iter().map(|node| node.name.clone());
     let places: Vec<_> = names.zip(&moved).map(|(name, to)| format!("'{name}={to}'")).collect();
@@ -223,7 +226,7 @@ async fn all_members_move_at_once() {
         cluster.terminate(node);
     }
     for (node, place) in moved.iter().enumerate() {
-        cluster.await_end(node).await;
+        cluster.await_exit(node).await;
         let config = cluster.nodes[node].config.clone();
         let text = fs::read_to_string(&config).unwrap();
         let text = text.replace(&cluster.nodes[node].peer_address, place);
@@ -236,13 +239,13 @@ async fn all_members_move_at_once() {
     for node in 0..3 {
         cluster.await_serving(node).await;
     }
-    until_status(&cluster, "three voters", SOON, |status| status.survives.nodes == 1).await;
+    until_status(&cluster, "three voters", WAIT_TIMEOUT, |status| status.survives.nodes == 1).await;
 
     let told = || {
         let logs = (0..3).map(|node| fs::read_to_string(cluster.log_since_restart(node)).unwrap());
         logs.map(|log| log.matches("MoveMember").count()).sum::<usize>()
     };
-    until("the state knows where all are", SOON, || told() >= 3).await;
+    until("the state knows where all are", WAIT_TIMEOUT, || told() >= 3).await;
 
     // Once the new addresses are replicated, the `peers.moved` setting can be removed.
     for node in 0..3 {
@@ -253,7 +256,7 @@ async fn all_members_move_at_once() {
         cluster.terminate(node);
         cluster.restart(node).await;
     }
-    until_status(&cluster, "three voters", SOON, |status| status.survives.nodes == 1).await;
+    until_status(&cluster, "three voters", WAIT_TIMEOUT, |status| status.survives.nodes == 1).await;
 }
 
 async fn health(cluster: &DevCluster, node: usize) -> Value {

@@ -16,7 +16,7 @@ use crate::e2e::support::figure;
 
 /// The setup commands from OpenBao's guide "Highly Available OpenBao cluster with Integrated
 /// Storage", with the default 3-of-5 unseal shares.
-const BY_HAND: &str = r#"
+const SETUP_COMMANDS: &str = r#"
 kubectl exec -ti demo-openbao-0 -- bao operator init >init.txt
 kubectl exec -ti demo-openbao-0 -- bao operator unseal "$(share 1)"
 kubectl exec -ti demo-openbao-0 -- bao operator unseal "$(share 2)"
@@ -37,7 +37,7 @@ kubectl exec -ti demo-openbao-0 -- bao write transit/encrypt/demo plaintext=YXR0
 
 /// Shell functions that replace the operator's manual steps: copying an unseal share or the root
 /// token, and retrying until a server is ready.
-const PERSON: &str = r#"
+const SHELL_HELPERS: &str = r#"
 share() { sed -n "s/^Unseal Key $1: //p" init.txt; }
 root() { sed -n 's/^Initial Root Token: //p' init.txt; }
 again() { until "$@" 2>said; do sleep 0.2; done; }
@@ -62,10 +62,10 @@ async fn ours_takes_fewer_lines_and_less_time() {
     });
     let began = Instant::now();
     kube.helm(&chart, &values).await.expect("it installs");
-    helm::until("its pods are there", helm::INSTALL_MAX, || kube.pods().len() == 3).await;
-    let lines: Vec<_> = BY_HAND.lines().filter(|line| !line.is_empty()).collect();
-    let typed: String = lines.iter().map(|line| again(line)).collect();
-    let said = helm::finished(&kube.type_in(&format!("{PERSON}{typed}")).await);
+    helm::until("its pods are there", helm::INSTALL_TIMEOUT, || kube.pods().len() == 3).await;
+    let lines: Vec<_> = SETUP_COMMANDS.lines().filter(|line| !line.is_empty()).collect();
+    let typed: String = lines.iter().map(|line| with_retry(line)).collect();
+    let said = helm::expect_stdout(&kube.run_script(&format!("{SHELL_HELPERS}{typed}")).await);
     let theirs = began.elapsed();
     assert!(said.contains("vault:v1:"), "{said}");
     drop(kube);
@@ -78,7 +78,7 @@ async fn ours_takes_fewer_lines_and_less_time() {
     assert!(ours < theirs && our_lines < 1 + lines.len());
 }
 
-fn again(command: &str) -> String {
+fn with_retry(command: &str) -> String {
     match command.split_once(" >") {
         Some((command, file)) => format!("again {command} >{file}\n"),
         None => format!("again {command}\n"),

@@ -5,25 +5,25 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, binary};
-use chaos_tests::joining_node::{Home, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, binary};
+use chaos_tests::joining_node::{NodeFiles, output_text};
 use tokio::process::Command;
 use tokio::time::timeout;
 
 /// How long to wait for a misconfigured server to exit before concluding that it started.
-const START_MAX: Duration = Duration::from_secs(30);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A test case: how to break a valid configuration, and the text that the error must contain.
 struct Row {
     says: &'static str,
     hsm: Hsm,
-    change: fn(&mut toml::Table, &Home, &DevCluster),
+    change: fn(&mut toml::Table, &NodeFiles, &DevCluster),
     names: &'static [&'static str],
 }
 
 const fn row(
     says: &'static str,
-    change: fn(&mut toml::Table, &Home, &DevCluster),
+    change: fn(&mut toml::Table, &NodeFiles, &DevCluster),
     names: &'static [&'static str],
 ) -> Row {
     Row { says, hsm: Hsm::Embedded, change, names }
@@ -135,12 +135,13 @@ const ROWS: &[Row] = &[
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_that_can_not_start_says_why() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+async fn a_server_that_cannot_start_says_why() {
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let mut wrong = Vec::new();
     for Row { says, hsm, change, names } in ROWS {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let home = Home::make(folder.path(), "stranger", *hsm);
+        let home = NodeFiles::create(folder.path(), "stranger", *hsm);
         let mut config = read(&home.config);
         // Start once to create the embedded HSM token, so that the test can check that a failed
         // start leaves it unchanged.
@@ -154,7 +155,7 @@ async fn a_server_that_can_not_start_says_why() {
         match start(&bad).await {
             None => wrong.push(format!("{says}: it starts all the same")),
             Some(output) => {
-                let message = said(&output);
+                let message = output_text(&output);
                 let told = names.iter().all(|name| message.contains(name));
                 if output.status.code() != Some(1) || message.contains("panicked at") || !told {
                     wrong.push(format!("{says}: {}, {message}, not {names:?}", output.status));
@@ -162,7 +163,7 @@ async fn a_server_that_can_not_start_says_why() {
             }
         }
         let after = (files(&home.data_dir), files(&folder.path().join("token")));
-        if before != after && !made_by_start(&before.0, &after.0) {
+        if before != after && !only_lock_added(&before.0, &after.0) {
             wrong.push(format!("{says}: {before:?} became {after:?}"));
         }
     }
@@ -171,7 +172,7 @@ async fn a_server_that_can_not_start_says_why() {
 }
 
 /// Starts and stops the server with the valid configuration.
-async fn start_once(home: &Home) {
+async fn start_once(home: &NodeFiles) {
     let newcomer = home.clone().serve().await;
     assert_eq!(newcomer.phase().await, "uninitialised");
 }
@@ -180,7 +181,7 @@ async fn start_once(home: &Home) {
 async fn start(config: &Path) -> Option<Output> {
     let mut command = Command::new(binary());
     command.arg("server").arg("--config").arg(config).kill_on_drop(true);
-    let output = timeout(START_MAX, command.output()).await.ok()?;
+    let output = timeout(EXIT_TIMEOUT, command.output()).await.ok()?;
     Some(output.expect("the binary can be started"))
 }
 
@@ -195,7 +196,7 @@ fn files(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
 }
 
 /// Whether the only change is a new, empty `LOCK` file, which a failed start may leave behind.
-fn made_by_start(before: &[(PathBuf, Vec<u8>)], after: &[(PathBuf, Vec<u8>)]) -> bool {
+fn only_lock_added(before: &[(PathBuf, Vec<u8>)], after: &[(PathBuf, Vec<u8>)]) -> bool {
     let mut more = after.iter().filter(|file| !before.contains(file));
     more.all(|(path, bytes)| path.ends_with("LOCK") && bytes.is_empty())
         && before.iter().all(|file| after.contains(file))

@@ -8,11 +8,11 @@ use chaos_tests::dev_cluster::binary;
 use chaos_tests::hosts::Hosts;
 use tokio::time::{Instant, sleep};
 
-use crate::e2e::deployment::helm::finished;
+use crate::e2e::deployment::helm::expect_stdout;
 use crate::e2e::support::figure;
 
 const NAMES: [&str; 3] = ["kms-1.example", "kms-2.example", "kms-3.example"];
-const SOON: Duration = Duration::from_mins(1);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_manual_is_typed_on_three_hosts() {
@@ -20,29 +20,30 @@ async fn the_manual_is_typed_on_three_hosts() {
         Manual::read(include_str!("../../../../docs/operating/deploy.md"), "Three hosts");
     let hosts = Hosts::start(&NAMES, &binary()).await;
 
-    finished(&hosts.at_the_desk(&manual.next("sh")).await);
+    expect_stdout(&hosts.run_on_workstation(&manual.next("sh")).await);
     let (prepare, config, unit) = (manual.next("sh"), manual.next("toml"), manual.next("ini"));
     for (name, zone) in NAMES.iter().zip(["a", "b", "c"]) {
-        finished(&hosts.on(name, &prepare).await);
+        expect_stdout(&hosts.run_on(name, &prepare).await);
         let etc = hosts.root(name).join("etc");
-        fs::write(etc.join("strongroom/node.toml"), own(&config, name, zone)).expect("written");
+        fs::write(etc.join("strongroom/node.toml"), host_config(&config, name, zone))
+            .expect("written");
         fs::write(etc.join("systemd/system/strongroom.service"), &unit).expect("written");
     }
     let verify = "systemd-analyze verify --man=no /etc/systemd/system/strongroom.service 2>&1";
-    println!("{}", finished(&hosts.on(NAMES[0], verify).await));
+    println!("{}", expect_stdout(&hosts.run_on(NAMES[0], verify).await));
 
     let (start, began) = (manual.next("sh"), Instant::now());
     for name in NAMES {
-        finished(&hosts.on(name, &start).await);
+        expect_stdout(&hosts.run_on(name, &start).await);
     }
     let init = manual.next("sh");
-    finished(&hosts.at_the_desk(&init).await);
+    expect_stdout(&hosts.run_on_workstation(&init).await);
     let status = "set +u; . ./strongroom.env; strongroom status";
-    let expected = shape(&manual.next("text"));
-    let give_up = began + SOON;
+    let expected = normalized_lines(&manual.next("text"));
+    let give_up = began + WAIT_TIMEOUT;
     loop {
-        let said = finished(&hosts.at_the_desk(status).await);
-        let lines = shape(&said);
+        let said = expect_stdout(&hosts.run_on_workstation(status).await);
+        let lines = normalized_lines(&said);
         if expected.iter().all(|line| lines.contains(line)) {
             break;
         }
@@ -51,14 +52,16 @@ async fn the_manual_is_typed_on_three_hosts() {
     }
     figure("three hosts are a cluster after", format!("{:.1} s", began.elapsed().as_secs_f64()));
 
-    finished(&hosts.on(NAMES[1], &manual.next("sh")).await);
-    let said = finished(&hosts.at_the_desk(&format!("{status} && strongroom key create k")).await);
+    expect_stdout(&hosts.run_on(NAMES[1], &manual.next("sh")).await);
+    let said = expect_stdout(
+        &hosts.run_on_workstation(&format!("{status} && strongroom key create k")).await,
+    );
     assert!(said.contains("kms-2"), "two serve, and know the third: {said}");
     assert!(manual.blocks.is_empty(), "not typed: {:?}", manual.blocks);
 }
 
 /// Adapts the manual's example configuration to one host's name and zone.
-fn own(config: &str, name: &str, zone: &str) -> String {
+fn host_config(config: &str, name: &str, zone: &str) -> String {
     let (short, _) = name.split_once('.').expect("it has a domain");
     let lines = config.lines().map(|line| match line.split_once(" = ") {
         Some(("name" | "advertise", _)) => line.replace("kms-1", short) + "\n",
@@ -69,7 +72,7 @@ fn own(config: &str, name: &str, zone: &str) -> String {
 }
 
 /// Splits output into lines with whitespace collapsed, so that column widths do not matter.
-fn shape(text: &str) -> Vec<String> {
+fn normalized_lines(text: &str) -> Vec<String> {
     text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
 }
 

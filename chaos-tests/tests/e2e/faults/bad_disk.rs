@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use chaos_tests::bad_disk::{BadDisk, Fault};
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::bad_disk::{BadDisk, DiskFault};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use client::Error;
@@ -12,32 +12,32 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use wire::{Code, Snapshot};
 
-use crate::e2e::support::audit::judge_receipts;
-use crate::e2e::support::{clients, figure, judge, lost, size, until};
+use crate::e2e::support::audit::check_receipts;
+use crate::e2e::support::{check_history, clients, count_lost, figure, size, until};
 
 /// A test case: a disk fault, the node and files that it hits, and the expected result.
-struct Row {
-    says: &'static str,
+struct FaultCase {
+    description: &'static str,
     leads: bool,
-    fault: Fault,
+    fault: DiskFault,
     pattern: &'static str,
-    by: By,
-    then: Then,
+    trigger: Trigger,
+    expected: Expectation,
 }
 
 /// The activity that makes the node access the faulty files.
 #[derive(Clone, Copy, PartialEq)]
-enum By {
+enum Trigger {
     Changes,
     Snapshot,
 }
 
 #[derive(Clone, Copy)]
-enum Then {
+enum Expectation {
     /// The node exits by itself and logs all of these messages.
     Stops(&'static [&'static str]),
     Dies,
-    GoesOn,
+    KeepsRunning,
 }
 
 const LOG: &str = "*/replica/log/*";
@@ -46,31 +46,31 @@ const SLED: &str = "*/replica/state/gen-*/db";
 const SNAPSHOT: &str = "*/replica/snapshots/*";
 const EIO: &str = "Input/output error";
 const NO_SPACE: &str = "No space left on device";
-const CAN_NOT: &str = "the replica can not go on";
+const REPLICA_STOPPED: &str = "the replica can not go on";
 
 /// The disk fault cases. A default run uses only the first `CHAOS_FAULTS` of them.
 #[rustfmt::skip]
-const ROWS: &[Row] = &[
-    Row { says: "a sync of the log fails, leader", leads: true, fault: Fault::SyncFails, pattern: LOG, by: By::Changes, then: Then::Stops(&["the log has stopped", EIO, CAN_NOT]) },
-    Row { says: "a sync of sled fails", leads: true, fault: Fault::FdatasyncFails, pattern: SLED, by: By::Snapshot, then: Then::Stops(&[EIO, CAN_NOT]) },
-    Row { says: "syncs are slow, leader", leads: true, fault: Fault::SyncIsSlow, pattern: "*/replica/*", by: By::Changes, then: Then::GoesOn },
-    Row { says: "a write to the log is torn", leads: false, fault: Fault::Torn, pattern: LOG, by: By::Changes, then: Then::Dies },
-    Row { says: "no room for a snapshot", leads: true, fault: Fault::NoSpace, pattern: SNAPSHOT, by: By::Snapshot, then: Then::GoesOn },
-    Row { says: "a write to sled is torn", leads: true, fault: Fault::Torn, pattern: SLED, by: By::Snapshot, then: Then::Dies },
-    Row { says: "a sync of the log fails, follower", leads: false, fault: Fault::SyncFails, pattern: LOG, by: By::Changes, then: Then::Stops(&["the log has stopped", EIO, CAN_NOT]) },
-    Row { says: "any sync of sled fails", leads: true, fault: Fault::SyncFails, pattern: SLED, by: By::Snapshot, then: Then::Stops(&[EIO, CAN_NOT]) },
-    Row { says: "a sync of a snapshot fails", leads: true, fault: Fault::SyncFails, pattern: SNAPSHOT, by: By::Snapshot, then: Then::Stops(&["a snapshot can not be built", EIO, CAN_NOT]) },
-    Row { says: "a sync of the snapshots' directory fails", leads: true, fault: Fault::SyncFails, pattern: "*/replica/snapshots", by: By::Snapshot, then: Then::Stops(&["a snapshot can not be built", EIO, CAN_NOT]) },
-    Row { says: "a rename of a snapshot fails", leads: true, fault: Fault::RenameFails, pattern: SNAPSHOT, by: By::Snapshot, then: Then::Stops(&["a snapshot can not be built", EIO, CAN_NOT]) },
-    Row { says: "a write of a snapshot is torn", leads: true, fault: Fault::Torn, pattern: SNAPSHOT, by: By::Snapshot, then: Then::Dies },
-    Row { says: "no room for the log", leads: false, fault: Fault::NoSpace, pattern: LOG, by: By::Changes, then: Then::Stops(&["the log has stopped", NO_SPACE, CAN_NOT]) },
-    Row { says: "no room for sled", leads: true, fault: Fault::NoSpace, pattern: SLED, by: By::Snapshot, then: Then::Stops(&[NO_SPACE, CAN_NOT]) },
-    Row { says: "a write to the log fails, leader", leads: true, fault: Fault::WriteFails, pattern: LOG, by: By::Changes, then: Then::Stops(&["the log has stopped", EIO, CAN_NOT]) },
-    Row { says: "a write to sled fails", leads: true, fault: Fault::WriteFails, pattern: SLED, by: By::Snapshot, then: Then::Stops(&[EIO, CAN_NOT]) },
-    Row { says: "syncs are slow, follower", leads: false, fault: Fault::SyncIsSlow, pattern: "*/replica/*", by: By::Changes, then: Then::GoesOn },
+const ROWS: &[FaultCase] = &[
+    FaultCase { description: "a sync of the log fails, leader", leads: true, fault: DiskFault::SyncFails, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a sync of sled fails", leads: true, fault: DiskFault::FdatasyncFails, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "syncs are slow, leader", leads: true, fault: DiskFault::SyncIsSlow, pattern: "*/replica/*", trigger: Trigger::Changes, expected: Expectation::KeepsRunning },
+    FaultCase { description: "a write to the log is torn", leads: false, fault: DiskFault::Torn, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Dies },
+    FaultCase { description: "no room for a snapshot", leads: true, fault: DiskFault::NoSpace, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::KeepsRunning },
+    FaultCase { description: "a write to sled is torn", leads: true, fault: DiskFault::Torn, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Dies },
+    FaultCase { description: "a sync of the log fails, follower", leads: false, fault: DiskFault::SyncFails, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "any sync of sled fails", leads: true, fault: DiskFault::SyncFails, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a sync of a snapshot fails", leads: true, fault: DiskFault::SyncFails, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::Stops(&["a snapshot can not be built", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a sync of the snapshots' directory fails", leads: true, fault: DiskFault::SyncFails, pattern: "*/replica/snapshots", trigger: Trigger::Snapshot, expected: Expectation::Stops(&["a snapshot can not be built", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a rename of a snapshot fails", leads: true, fault: DiskFault::RenameFails, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::Stops(&["a snapshot can not be built", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a write of a snapshot is torn", leads: true, fault: DiskFault::Torn, pattern: SNAPSHOT, trigger: Trigger::Snapshot, expected: Expectation::Dies },
+    FaultCase { description: "no room for the log", leads: false, fault: DiskFault::NoSpace, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", NO_SPACE, REPLICA_STOPPED]) },
+    FaultCase { description: "no room for sled", leads: true, fault: DiskFault::NoSpace, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[NO_SPACE, REPLICA_STOPPED]) },
+    FaultCase { description: "a write to the log fails, leader", leads: true, fault: DiskFault::WriteFails, pattern: LOG, trigger: Trigger::Changes, expected: Expectation::Stops(&["the log has stopped", EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "a write to sled fails", leads: true, fault: DiskFault::WriteFails, pattern: SLED, trigger: Trigger::Snapshot, expected: Expectation::Stops(&[EIO, REPLICA_STOPPED]) },
+    FaultCase { description: "syncs are slow, follower", leads: false, fault: DiskFault::SyncIsSlow, pattern: "*/replica/*", trigger: Trigger::Changes, expected: Expectation::KeepsRunning },
 ];
 
-const SOON: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// How many acknowledged writes show that the cluster is still making progress.
 const CHANGES: usize = 10;
 
@@ -81,7 +81,7 @@ async fn a_bad_disk_stops_its_node_and_nothing_else() {
     let rows = &ROWS[..size("CHAOS_FAULTS", 4).min(ROWS.len())];
     let rounds = size("CHAOS_ROUNDS", 1);
     let tools = tempfile::tempdir().expect("a temporary folder");
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let mut disks = Vec::new();
     for node in 0..cluster.nodes.len() {
         let disk = BadDisk::new(tools.path(), &cluster.nodes[node].name);
@@ -95,40 +95,40 @@ async fn a_bad_disk_stops_its_node_and_nothing_else() {
     for row in (0..rounds).flat_map(|_| rows) {
         let leader = cluster.leader().await;
         let node = if row.leads { leader } else { (leader + 1 + random.index(2)) % 3 };
-        let before = load.ledger.size().1;
+        let before = load.acknowledged.size().1;
         let written = std::fs::metadata(cluster.log_since_restart(node)).map_or(0, |log| log.len());
         disks[node].fail(row.fault, row.pattern);
-        let asked = match row.by {
-            By::Changes => {
-                disks[node].await_hit(SOON).await;
+        let asked = match row.trigger {
+            Trigger::Changes => {
+                disks[node].await_hit(WAIT_TIMEOUT).await;
                 None
             }
-            By::Snapshot => Some(ask_for_snapshots(&cluster, node, &disks[node]).await),
+            Trigger::Snapshot => Some(request_snapshots(&cluster, node, &disks[node]).await),
         };
-        match row.then {
-            Then::GoesOn => {
-                goes_on(&load).await;
+        match row.expected {
+            Expectation::KeepsRunning => {
+                await_progress(&load).await;
                 hits += disks[node].hits().len();
                 disks[node].heal();
                 went_on += 1;
             }
-            Then::Stops(names) => {
-                let log = cluster.await_own_end(node, SOON).await;
+            Expectation::Stops(names) => {
+                let log = cluster.await_self_exit(node, WAIT_TIMEOUT).await;
                 let said = &log[usize::try_from(written).expect("a short log")..];
                 for name in names {
-                    assert!(said.contains(name), "{}: no {name:?} in {said}", row.says);
+                    assert!(said.contains(name), "{}: no {name:?} in {said}", row.description);
                 }
                 stopped += 1;
             }
-            Then::Dies => {
-                cluster.await_own_end(node, SOON).await;
+            Expectation::Dies => {
+                cluster.await_self_exit(node, WAIT_TIMEOUT).await;
                 died += 1;
             }
         }
-        if !matches!(row.then, Then::GoesOn) {
+        if !matches!(row.expected, Expectation::KeepsRunning) {
             hits += disks[node].hits().len();
             disks[node].heal();
-            goes_on(&load).await;
+            await_progress(&load).await;
             cluster.restart(node).await;
         }
         if let Some(asked) = asked {
@@ -139,55 +139,56 @@ async fn a_bad_disk_stops_its_node_and_nothing_else() {
                 Ok(_) | Err(Error::Unreachable { .. } | Error::Protocol { .. }) => true,
                 Err(Error::Problem(problem)) => {
                     problem.code == Code::OutcomeUnknown
-                        || problem.code == Code::ShuttingDown && matches!(row.then, Then::Stops(_))
+                        || problem.code == Code::ShuttingDown
+                            && matches!(row.expected, Expectation::Stops(_))
                 }
                 Err(Error::Local(_)) => false,
             };
-            assert!(known, "{}: {answer:?}", row.says);
+            assert!(known, "{}: {answer:?}", row.description);
         }
-        println!("{}: {} values more", row.says, load.ledger.size().1 - before);
+        println!("{}: {} values more", row.description, load.acknowledged.size().1 - before);
     }
     load.stop().await;
     cluster.await_caught_up().await;
-    let lost = lost(&cluster, &load, 0).await;
+    let lost = count_lost(&cluster, &load, 0).await;
     figure("faults of a disk", stopped + died + went_on);
     figure("calls that failed, were slow or torn", hits);
     figure("nodes that stopped and said why", stopped);
     figure("nodes that died of a torn write and came back", died);
     figure("nodes that went on", went_on);
-    figure("keys acknowledged", load.ledger.size().0);
-    figure("values acknowledged", load.ledger.size().1);
+    figure("keys acknowledged", load.acknowledged.size().0);
+    figure("values acknowledged", load.acknowledged.size().1);
     figure("acknowledged and lost", lost);
-    judge("bad-disk", seed, &load.recorder.history());
-    judge_receipts(&cluster, &load.recorder.history()).await;
+    check_history("bad-disk", seed, &load.recorder.history());
+    check_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0);
 }
 
 /// Requests snapshots until the disk fault is hit. Snapshots are built on the leader, so `node` is
 /// made leader before each attempt.
-async fn ask_for_snapshots(
+async fn request_snapshots(
     cluster: &DevCluster,
     node: usize,
     disk: &BadDisk,
 ) -> JoinHandle<Result<Option<Snapshot>, Error>> {
-    let give_up = Instant::now() + SOON;
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     loop {
-        cluster.lead(node).await;
+        cluster.make_leader(node).await;
         let client = cluster.direct(node);
         let asked = tokio::spawn(async move { client.snapshot().await });
         while disk.hits().is_empty() && !asked.is_finished() {
-            assert!(Instant::now() < give_up, "the fault hit nothing within {SOON:?}");
+            assert!(Instant::now() < give_up, "the fault hit nothing within {WAIT_TIMEOUT:?}");
             sleep(Duration::from_millis(5)).await;
         }
         if !disk.hits().is_empty() {
             return asked;
         }
         println!("asked again, as the fault hit nothing: {:?}", asked.await);
-        assert!(Instant::now() < give_up, "the fault hit nothing within {SOON:?}");
+        assert!(Instant::now() < give_up, "the fault hit nothing within {WAIT_TIMEOUT:?}");
     }
 }
 
-async fn goes_on(load: &Load) {
-    let due = load.ledger.size().1 + CHANGES;
-    until("the cluster goes on", SOON, || load.ledger.size().1 >= due).await;
+async fn await_progress(load: &Load) {
+    let due = load.acknowledged.size().1 + CHANGES;
+    until("the cluster goes on", WAIT_TIMEOUT, || load.acknowledged.size().1 >= due).await;
 }

@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::history::Outcome;
 use chaos_tests::random::Random;
-use chaos_tests::workload::{Amount, Caller, Load, Value};
+use chaos_tests::workload::{Caller, Load, LoadSize, Value};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::e2e::support::audit::judge_receipts;
-use crate::e2e::support::{clients, figure, judge, lost, size, until};
+use crate::e2e::support::audit::check_receipts;
+use crate::e2e::support::{check_history, clients, count_lost, figure, size, until};
 
 /// The minimum number of failovers for checking the median time. A full-size run reaches it.
-const MEDIAN_OF: usize = 20;
+const MEDIAN_MIN_SAMPLES: usize = 20;
 const MEDIAN_MAX: Duration = Duration::from_secs(1);
 const WORST_MAX: Duration = Duration::from_millis(2500);
 
@@ -22,10 +22,10 @@ const WORST_MAX: Duration = Duration::from_millis(2500);
 async fn the_leader_is_killed_under_load() {
     let seed = Random::seed();
     let kills = size("CHAOS_KILLS", 3);
-    let amount = Amount { keys: size("CHAOS_KEYS", 40), values: size("CHAOS_VALUES", 400) };
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let amount = LoadSize { keys: size("CHAOS_KEYS", 40), values: size("CHAOS_VALUES", 400) };
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let mut load = Load::values(&cluster, clients(8), amount, seed);
-    let ledger = Arc::clone(&load.ledger);
+    let ledger = Arc::clone(&load.acknowledged);
 
     let mut failovers = Vec::new();
     for kill in 0..kills {
@@ -52,7 +52,7 @@ async fn the_leader_is_killed_under_load() {
     load.stop().await;
     cluster.await_caught_up().await;
 
-    let lost = lost(&cluster, &load, 0).await;
+    let lost = count_lost(&cluster, &load, 0).await;
     failovers.sort();
     let (median, worst) = (failovers[failovers.len() / 2], failovers[failovers.len() - 1]);
     figure("leaders killed", kills);
@@ -61,12 +61,12 @@ async fn the_leader_is_killed_under_load() {
     figure("acknowledged and lost", lost);
     figure("failover median", format!("{} ms", median.as_millis()));
     figure("failover worst", format!("{} ms", worst.as_millis()));
-    judge("leader-kill", seed, &load.recorder.history());
-    judge_receipts(&cluster, &load.recorder.history()).await;
+    check_history("leader-kill", seed, &load.recorder.history());
+    check_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0, "acknowledged keys and values must be good through every node");
     // Check the median only in full-size runs, because a few samples on a busy machine are too
     // noisy.
-    if failovers.len() >= MEDIAN_OF {
+    if failovers.len() >= MEDIAN_MIN_SAMPLES {
         assert!(median <= MEDIAN_MAX, "median failover {median:?}: {failovers:?}");
     }
     assert!(worst <= WORST_MAX, "worst failover {worst:?}: {failovers:?}");

@@ -3,15 +3,15 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::history::{Action, Outcome};
 use chaos_tests::random::Random;
 use chaos_tests::workload::{Caller, Load};
 use tokio::time::{Instant, sleep};
 use wire::StorageState;
 
-use crate::e2e::faults::power::on_disks_of_their_own;
-use crate::e2e::support::{clients, figure, judge, lost, size, until};
+use crate::e2e::faults::power::move_to_ext4;
+use crate::e2e::support::{check_history, clients, count_lost, figure, size, until};
 
 /// Free space that counts as low: below the node's 512 MiB reserve, but above half of it.
 const LOW_MIB: u64 = 400;
@@ -23,14 +23,15 @@ const REFUSED_WITHIN: Duration = Duration::from_secs(2);
 async fn full_disks_refuse_in_time_and_heal() {
     let seed = Random::seed();
     let rounds = size("CHAOS_ROUNDS", 1);
-    let mut cluster = DevCluster::start(&Plan::default()).await;
-    let disks = on_disks_of_their_own(&mut cluster).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let disks = move_to_ext4(&mut cluster).await;
     let mut load = Load::changes(&cluster, clients(4), seed);
     let mut caller = load.caller(&cluster, 1000);
     let mut healed = Vec::new();
     for round in 0..rounds {
-        let made = load.ledger.size().1 + 20;
-        until("changes are made", Duration::from_mins(1), || load.ledger.size().1 >= made).await;
+        let made = load.acknowledged.size().1 + 20;
+        until("changes are made", Duration::from_mins(1), || load.acknowledged.size().1 >= made)
+            .await;
         let key = format!("full-{round}");
         assert!(matches!(caller.create(0, &key).await, Outcome::Ok(_)));
         let (_, value) = caller.encrypt(0, &key, 64).await;
@@ -38,59 +39,59 @@ async fn full_disks_refuse_in_time_and_heal() {
 
         // When the leader's disk runs low, another node takes over and writes continue.
         let first = cluster.leader().await;
-        disks[first].leave(Some(LOW_MIB));
+        disks[first].limit_free_space(Some(LOW_MIB));
         let others: Vec<usize> = (0..3).filter(|node| *node != first).collect();
         let second = cluster.leader_among(&others).await;
         let third = others.into_iter().find(|node| *node != second).expect("three nodes");
-        accepted(&cluster, &mut caller, second).await;
+        await_write_accepted(&cluster, &mut caller, second).await;
 
         // A follower with a full disk stays up, and the other two still form a quorum.
-        disks[first].leave(Some(FULL_MIB));
+        disks[first].limit_free_space(Some(FULL_MIB));
         await_storage(&cluster, first, StorageState::Full).await;
-        accepted(&cluster, &mut caller, second).await;
+        await_write_accepted(&cluster, &mut caller, second).await;
 
         // With a second disk low on space, no quorum can store new keys.
-        disks[third].leave(Some(LOW_MIB));
+        disks[third].limit_free_space(Some(LOW_MIB));
         await_storage(&cluster, third, StorageState::Low).await;
-        refused(&mut caller, first).await;
+        await_write_rejected(&mut caller, first).await;
         assert!(matches!(caller.decrypt(first, &value).await, Outcome::Ok(_)), "uses go on");
         let disabled = caller.act(third, &key, Action::Disable).await;
         assert!(matches!(disabled, Outcome::Ok(_)), "revocations go on: {disabled:?}");
 
         // With all three disks full, reads still work.
         for disk in &disks {
-            disk.leave(Some(FULL_MIB));
+            disk.limit_free_space(Some(FULL_MIB));
         }
         await_storage(&cluster, second, StorageState::Full).await;
         await_storage(&cluster, third, StorageState::Full).await;
-        refused(&mut caller, second).await;
+        await_write_rejected(&mut caller, second).await;
         let looked = caller.act(first, &key, Action::Describe).await;
         assert!(matches!(looked, Outcome::Ok(_)), "reads go on: {looked:?}");
 
         let began = Instant::now();
         for disk in &disks {
-            disk.leave(None);
+            disk.limit_free_space(None);
         }
         for node in 0..3 {
-            accepted(&cluster, &mut caller, node).await;
+            await_write_accepted(&cluster, &mut caller, node).await;
         }
         healed.push(began.elapsed());
     }
     load.stop().await;
     cluster.await_caught_up().await;
-    let lost = lost(&cluster, &load, 0).await;
+    let lost = count_lost(&cluster, &load, 0).await;
     let history = load.recorder.history();
     let refusals = history.0.iter().filter(|one| is_full(&one.outcome)).count();
     healed.sort();
     figure("rounds of full disks", rounds);
     figure("changes refused for a full disk", refusals);
-    figure("keys acknowledged", load.ledger.size().0);
+    figure("keys acknowledged", load.acknowledged.size().0);
     figure("acknowledged and lost", lost);
     figure("room to the first change, worst", format!("{} ms", healed[rounds - 1].as_millis()));
-    judge("full-disk", seed, &history);
+    check_history("full-disk", seed, &history);
     assert_eq!(lost, 0);
     // All nodes must have survived without a restart.
-    assert!((0..3).all(|node| cluster.runs(node)), "a node has ended");
+    assert!((0..3).all(|node| cluster.is_running(node)), "a node has ended");
     drop(cluster);
 }
 
@@ -99,10 +100,10 @@ fn is_full(outcome: &Outcome) -> bool {
 }
 
 /// Waits until creating a key fails with `storage_full`, and checks that it fails quickly.
-async fn refused(caller: &mut Caller, node: usize) {
+async fn await_write_rejected(caller: &mut Caller, node: usize) {
     let give_up = Instant::now() + Duration::from_secs(20);
     loop {
-        let (began, name) = (Instant::now(), format!("no-room-{}", caller.random.draw()));
+        let (began, name) = (Instant::now(), format!("no-room-{}", caller.random.next_u64()));
         let outcome = caller.create(node, &name).await;
         let took = began.elapsed();
         if is_full(&outcome) {
@@ -114,10 +115,10 @@ async fn refused(caller: &mut Caller, node: usize) {
     }
 }
 
-async fn accepted(cluster: &DevCluster, caller: &mut Caller, node: usize) {
+async fn await_write_accepted(cluster: &DevCluster, caller: &mut Caller, node: usize) {
     let give_up = Instant::now() + Duration::from_secs(20);
     loop {
-        let name = format!("room-{}", caller.random.draw());
+        let name = format!("room-{}", caller.random.next_u64());
         let outcome = caller.create(node, &name).await;
         if let Outcome::Ok(_) = outcome {
             return;

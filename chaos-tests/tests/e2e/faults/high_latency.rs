@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, Wire};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, PeerNetwork};
 use chaos_tests::proxy::Link;
 use tokio::time::{Instant, sleep};
 use wire::CreateKey;
@@ -10,19 +10,23 @@ use wire::CreateKey;
 use crate::e2e::support::{figure, size};
 
 /// The time limit for a read plus a write. Forwarding and replication take only a few round trips.
-const AT_ONCE: Duration = Duration::from_secs(2);
+const LATENCY_LIMIT: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_far_apart_serve_after_a_rest() {
+async fn distant_members_serve_after_being_idle() {
     let rest = Duration::from_secs(size("CHAOS_REST_S", 1) as u64);
-    let cluster = DevCluster::start(&Plan { wire: Wire::Proxied, ..Plan::default() }).await;
-    let wire = cluster.wire.as_ref().expect("a proxied wire");
+    let cluster = DevCluster::start(&ClusterOptions {
+        network: PeerNetwork::Proxied,
+        ..ClusterOptions::default()
+    })
+    .await;
+    let wire = cluster.proxy.as_ref().expect("a proxied wire");
     let key = |name: &str| CreateKey { name: name.into(), ..CreateKey::default() };
     cluster.client().create_key(&key("first")).await.expect("made");
     for round_trip in [80, 150] {
         for from in cluster.alive() {
             for to in cluster.alive() {
-                wire.set(from, to, Link::far(Duration::from_millis(round_trip)));
+                wire.set(from, to, Link::with_round_trip(Duration::from_millis(round_trip)));
             }
         }
         for node in cluster.alive() {
@@ -41,6 +45,6 @@ async fn members_far_apart_serve_after_a_rest() {
         }
         let what = format!("slowest read and change after a rest, {round_trip} ms apart");
         figure(&what, format!("{} ms", slowest.as_millis()));
-        assert!(slowest < AT_ONCE, "{slowest:?}");
+        assert!(slowest < LATENCY_LIMIT, "{slowest:?}");
     }
 }

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use tokio::time::{Instant, sleep};
 
-use crate::e2e::support::audit::judge_receipts;
-use crate::e2e::support::{clients, figure, judge, lost, size, until};
+use crate::e2e::support::audit::check_receipts;
+use crate::e2e::support::{check_history, clients, count_lost, figure, size, until};
 
 /// An early kill happens within this many milliseconds of process start or of the start of log
 /// recovery.
@@ -18,22 +18,23 @@ const CHANGES: usize = 5;
 /// How many recent keys and ciphertexts the periodic data loss check covers. The final check covers
 /// all.
 const LATEST: usize = 50;
-const LOOK_EACH: usize = 10;
+const KILLS_PER_CHECK: usize = 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_are_killed_again_and_again() {
     let seed = Random::seed();
     let mut random = Random::new(seed);
     let kills = size("CHAOS_KILLS", 6);
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let mut load = Load::changes(&cluster, clients(4), seed);
     let began = Instant::now();
 
     let (mut early, mut in_recovery, mut leaders, mut lost_meanwhile) = (0, 0, 0, 0);
     let mut kill = 0;
     while kill < kills {
-        let due = load.ledger.size().1 + CHANGES;
-        until("changes are made", Duration::from_mins(1), || load.ledger.size().1 >= due).await;
+        let due = load.acknowledged.size().1 + CHANGES;
+        until("changes are made", Duration::from_mins(1), || load.acknowledged.size().1 >= due)
+            .await;
         let leader = cluster.leader().await;
         let node = if random.percent(30) { leader } else { random.index(cluster.nodes.len()) };
         leaders += usize::from(node == leader);
@@ -55,24 +56,24 @@ async fn nodes_are_killed_again_and_again() {
             cluster.start_again(node).await;
         }
         cluster.await_serving(node).await;
-        if kill % LOOK_EACH < 2 {
-            lost_meanwhile += lost(&cluster, &load, LATEST).await;
+        if kill % KILLS_PER_CHECK < 2 {
+            lost_meanwhile += count_lost(&cluster, &load, LATEST).await;
             println!("{kill} of {kills} kills after {} s", began.elapsed().as_secs());
         }
     }
     load.stop().await;
     cluster.await_caught_up().await;
-    let lost = lost_meanwhile + lost(&cluster, &load, 0).await;
+    let lost = lost_meanwhile + count_lost(&cluster, &load, 0).await;
     figure("kills", kill);
     figure("kills in the first 60 ms of a start", early);
     figure("of them counted from the start of the recovery", in_recovery);
     figure("kills of the leader", leaders);
-    figure("keys acknowledged", load.ledger.size().0);
-    figure("values acknowledged", load.ledger.size().1);
+    figure("keys acknowledged", load.acknowledged.size().0);
+    figure("values acknowledged", load.acknowledged.size().1);
     figure("acknowledged and lost", lost);
     figure("time", format!("{} s", began.elapsed().as_secs()));
-    judge("kill-rounds", seed, &load.recorder.history());
-    judge_receipts(&cluster, &load.recorder.history()).await;
+    check_history("kill-rounds", seed, &load.recorder.history());
+    check_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0, "what was acknowledged must outlive the nodes that are killed");
     assert!(early * 3 + 3 >= kill, "a third of the kills come early: {early} of {kill}");
 }

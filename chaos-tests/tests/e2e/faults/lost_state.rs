@@ -8,67 +8,67 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, Wire};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, PeerNetwork};
 use chaos_tests::proxy::Link;
 use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use tokio::time::{Instant, sleep};
 use wire::{NodeRecovery, RecoveryPath};
 
-use crate::e2e::support::audit::judge_receipts;
-use crate::e2e::support::{clients, figure, judge, lost, metric, size, until};
+use crate::e2e::support::audit::check_receipts;
+use crate::e2e::support::{check_history, clients, count_lost, figure, metric, size, until};
 
-const LIMIT: Duration = Duration::from_mins(1);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 /// The error that a node logs when its disk was rolled back. It is quoted in
 /// docs/operating/troubleshooting.md.
-const WENT_BACK: &str = "this node has lost what it promised";
+const ROLLBACK_MESSAGE: &str = "this node has lost what it promised";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_disk_lost_is_built_anew_or_refused() {
+async fn lost_state_is_rebuilt_and_rollbacks_are_detected() {
     let seed = Random::seed();
     let rounds = size("CHAOS_ROUNDS", 1);
-    let plan = Plan { wire: Wire::Proxied, ..Plan::default() };
+    let plan = ClusterOptions { network: PeerNetwork::Proxied, ..ClusterOptions::default() };
     let mut cluster = DevCluster::start(&plan).await;
     let mut load = Load::changes(&cluster, clients(4), seed);
     let began = Instant::now();
     for round in 0..rounds {
-        the_founder_loses_its_state(&mut cluster, &load).await;
+        the_bootstrap_node_loses_its_state(&mut cluster, &load).await;
         // Corrupt the state only once, because a node does not repair itself twice within an hour.
         if round == 0 {
             a_state_is_damaged(&mut cluster, &load).await;
         }
-        a_log_goes_back(&mut cluster, &load).await;
-        a_disk_goes_back_unseen(&mut cluster, &load).await;
+        a_log_is_rolled_back(&mut cluster, &load).await;
+        a_partitioned_disk_is_rolled_back(&mut cluster, &load).await;
         println!("{} of {rounds} rounds after {} s", round + 1, began.elapsed().as_secs());
     }
     load.stop().await;
     cluster.await_caught_up().await;
-    let lost = lost(&cluster, &load, 0).await;
+    let lost = count_lost(&cluster, &load, 0).await;
     figure("rounds", rounds);
-    figure("keys acknowledged", load.ledger.size().0);
-    figure("values acknowledged", load.ledger.size().1);
+    figure("keys acknowledged", load.acknowledged.size().0);
+    figure("values acknowledged", load.acknowledged.size().1);
     figure("acknowledged and lost", lost);
     figure("time", format!("{} s", began.elapsed().as_secs()));
-    judge("lost-state", seed, &load.recorder.history());
-    judge_receipts(&cluster, &load.recorder.history()).await;
+    check_history("lost-state", seed, &load.recorder.history());
+    check_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0, "what was acknowledged must outlive what a disk loses");
 }
 
 /// Deletes the state and snapshots of the bootstrap node, which started out knowing no peers. Its
 /// log is already purged, so it must recover from another member.
-async fn the_founder_loses_its_state(cluster: &mut DevCluster, load: &Load) {
-    changed(load, 20).await;
-    cluster.lead(0).await;
+async fn the_bootstrap_node_loses_its_state(cluster: &mut DevCluster, load: &Load) {
+    await_writes(load, 20).await;
+    cluster.make_leader(0).await;
     let purged = metric(cluster, 0, "strongroom_raft_purged_index").await.unwrap_or(0);
-    let give_up = Instant::now() + LIMIT;
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     while metric(cluster, 0, "strongroom_raft_purged_index").await.unwrap_or(0) <= purged {
         assert!(Instant::now() < give_up, "the log is not purged");
-        changed(load, 5).await;
+        await_writes(load, 5).await;
         // Ignore errors from leader changes, because the loop retries.
         let _ = cluster.client().snapshot().await;
     }
     cluster.kill(0);
-    cluster.await_end(0).await;
+    cluster.await_exit(0).await;
     for lost in ["state", "snapshots"] {
         fs::remove_dir_all(replica(cluster, 0).join(lost)).expect("it goes");
     }
@@ -78,9 +78,9 @@ async fn the_founder_loses_its_state(cluster: &mut DevCluster, load: &Load) {
 }
 
 async fn a_state_is_damaged(cluster: &mut DevCluster, load: &Load) {
-    changed(load, 20).await;
+    await_writes(load, 20).await;
     cluster.kill(1);
-    cluster.await_end(1).await;
+    cluster.await_exit(1).await;
     let state = replica(cluster, 1).join("state");
     let current = fs::read_to_string(state.join("CURRENT")).expect("there is one");
     let number = current.split_whitespace().next().and_then(|word| word.parse::<u64>().ok());
@@ -100,46 +100,48 @@ async fn a_state_is_damaged(cluster: &mut DevCluster, load: &Load) {
 }
 
 /// Rolls back only the node's Raft log. Either the node or its peers must detect this.
-async fn a_log_goes_back(cluster: &mut DevCluster, load: &Load) {
-    let copies = put_back(cluster, load, "log").await;
+async fn a_log_is_rolled_back(cluster: &mut DevCluster, load: &Load) {
+    let copies = roll_back(cluster, load, "log").await;
     cluster.start_again(2).await;
-    ends_or_makes_good(cluster, load, copies).await;
+    await_exit_or_resync(cluster, load, copies).await;
 }
 
 /// Rolls back the node's whole replica and starts it while partitioned. Its peers must detect this
 /// once it reconnects.
-async fn a_disk_goes_back_unseen(cluster: &mut DevCluster, load: &Load) {
-    let copies = put_back(cluster, load, "").await;
+async fn a_partitioned_disk_is_rolled_back(cluster: &mut DevCluster, load: &Load) {
+    let copies = roll_back(cluster, load, "").await;
     let fenced = fenced(cluster).await;
-    cluster.wire.as_ref().expect("a proxied wire").part(&[2], Link::CUT);
+    cluster.proxy.as_ref().expect("a proxied wire").partition(&[2], Link::CUT);
     cluster.start_again(2).await;
-    let give_up = Instant::now() + LIMIT;
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     // This metric appears once the starting node has given up on reaching its peers.
     while metric(cluster, 2, "strongroom_recovery_path").await.is_none() {
         assert!(Instant::now() < give_up, "it does not start");
         sleep(Duration::from_millis(20)).await;
     }
-    cluster.wire.as_ref().expect("a proxied wire").heal();
-    ends_or_makes_good(cluster, load, copies).await;
+    cluster.proxy.as_ref().expect("a proxied wire").heal();
+    await_exit_or_resync(cluster, load, copies).await;
     assert!(self::fenced(cluster).await > fenced, "no peer fenced the node");
 }
 
 /// Waits for the rolled-back node to stop or resync, depending on how many peers have led since its
 /// disk was copied. Then makes it leader, so that any data it still lacks shows up as lost.
-async fn ends_or_makes_good(
+async fn await_exit_or_resync(
     cluster: &mut DevCluster,
     load: &Load,
     Copies { older, newer }: Copies,
 ) {
     let log = cluster.log_since_restart(2);
     let said = || fs::read_to_string(&log).expect("it has a log");
-    until("it is found out", LIMIT, || !cluster.runs(2) || said().contains("the doubt is over"))
-        .await;
-    assert!(said().contains(WENT_BACK), "{}", said());
-    if cluster.runs(2) {
+    until("it is found out", WAIT_TIMEOUT, || {
+        !cluster.is_running(2) || said().contains("the doubt is over")
+    })
+    .await;
+    assert!(said().contains(ROLLBACK_MESSAGE), "{}", said());
+    if cluster.is_running(2) {
         assert!(!said().contains("remove this member"), "on one word: {}", said());
     } else {
-        let said = cluster.await_own_end(2, LIMIT).await;
+        let said = cluster.await_self_exit(2, WAIT_TIMEOUT).await;
         assert!(
             said.contains("its own state knows") || said.contains("says so, and node"),
             "{said}"
@@ -148,9 +150,9 @@ async fn ends_or_makes_good(
         replace(&older, &newer);
         cluster.restart(2).await;
     }
-    cluster.lead(2).await;
-    changed(load, 5).await;
-    cluster.lead(0).await;
+    cluster.make_leader(2).await;
+    await_writes(load, 5).await;
+    cluster.make_leader(0).await;
 }
 
 struct Copies {
@@ -160,10 +162,10 @@ struct Copies {
 }
 
 /// Stops node 2 and replaces `part` of its replica directory with an older copy.
-async fn put_back(cluster: &mut DevCluster, load: &Load, part: &str) -> Copies {
-    changed(load, 10).await;
+async fn roll_back(cluster: &mut DevCluster, load: &Load, part: &str) -> Copies {
+    await_writes(load, 10).await;
     cluster.kill(2);
-    cluster.await_end(2).await;
+    cluster.await_exit(2).await;
     let here = replica(cluster, 2).join(part);
     let aside = |name: &str| cluster.nodes[2].data_dir.with_extension(name);
     let (older, newer) = (aside("older"), aside("newer"));
@@ -172,10 +174,10 @@ async fn put_back(cluster: &mut DevCluster, load: &Load, part: &str) -> Copies {
     }
     copy(&here, &older);
     cluster.restart(2).await;
-    changed(load, 20).await;
+    await_writes(load, 20).await;
     cluster.await_caught_up().await;
     cluster.kill(2);
-    cluster.await_end(2).await;
+    cluster.await_exit(2).await;
     copy(&here, &newer);
     replace(&here, &older);
     fs::write(cluster.log_since_restart(2), "").expect("its log begins anew");
@@ -183,14 +185,14 @@ async fn put_back(cluster: &mut DevCluster, load: &Load, part: &str) -> Copies {
 }
 
 /// Waits for `more` additional acknowledged writes.
-async fn changed(load: &Load, more: usize) {
-    let due = load.ledger.size().1 + more;
-    until("changes are made", LIMIT, || load.ledger.size().1 >= due).await;
+async fn await_writes(load: &Load, more: usize) {
+    let due = load.acknowledged.size().1 + more;
+    until("changes are made", WAIT_TIMEOUT, || load.acknowledged.size().1 >= due).await;
 }
 
 /// Returns the cluster's report of how the node recovered its state at its last start.
 async fn recovery(cluster: &DevCluster, node: usize) -> NodeRecovery {
-    let give_up = Instant::now() + LIMIT;
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     loop {
         let status = cluster.client().cluster().await;
         let seen = status.ok().and_then(|status| {

@@ -3,39 +3,39 @@
 use std::fs;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
-use chaos_tests::joining_node::{health, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::joining_node::{health, output_text};
 
 use crate::e2e::support::until;
 
-const LIMIT: Duration = Duration::from_secs(40);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_survivor_names_the_lost_voters_and_the_next_step() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     cluster.kill(0);
     cluster.restart(0).await;
     let log = cluster.log_since_restart(0);
     // Node 0 survives both rounds: first as the leader, then as a follower.
     for leader in [0, 1] {
         cluster.await_caught_up().await;
-        cluster.lead(leader).await;
+        cluster.make_leader(leader).await;
         let before = fs::read_to_string(&log).unwrap().len();
         let logged = |text| fs::read_to_string(&log).unwrap()[before..].contains(text);
         cluster.kill(1);
         cluster.kill(2);
-        until("the log names the loss", LIMIT, || logged("reaches 1 of 3 voters")).await;
+        until("the log names the loss", WAIT_TIMEOUT, || logged("reaches 1 of 3 voters")).await;
 
-        let status = said(&cluster.operator(&["status"]).await);
+        let status = output_text(&cluster.run_cli(&["status"]).await);
         assert!(status.contains("next step: start the nodes"), "{status}");
         let health = health(&cluster.nodes[0].config).await;
         assert_eq!((health.status.code(), &*health.stdout), (Some(1), &b"recovering\n"[..]));
         for part in ["no quorum", "n2", "n3", "strongroom recover"] {
-            assert!(said(&health).contains(part), "{}", said(&health));
+            assert!(output_text(&health).contains(part), "{}", output_text(&health));
         }
 
         cluster.restart(1).await;
         cluster.restart(2).await;
-        until("the log names the end", LIMIT, || logged("has a leader again")).await;
+        until("the log names the end", WAIT_TIMEOUT, || logged("has a leader again")).await;
     }
 }

@@ -2,23 +2,27 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, Wire};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, PeerNetwork};
 use chaos_tests::history::Outcome;
-use chaos_tests::proxy::{Lane, Link};
+use chaos_tests::proxy::{Delivery, Link};
 use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use tokio::time::Instant;
 
-use crate::e2e::faults::paused_leader::{refused_everywhere, revocable, revoke};
-use crate::e2e::support::audit::judge_receipts;
-use crate::e2e::support::{clients, figure, judge, size};
+use crate::e2e::faults::paused_leader::{assert_rejected_everywhere, create_test_value, revoke};
+use crate::e2e::support::audit::check_receipts;
+use crate::e2e::support::{check_history, clients, figure, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_cut_off_from_its_peers_serves_nothing() {
     let seed = Random::seed();
     let partitions = size("CHAOS_PARTITIONS", 3);
-    let cluster = DevCluster::start(&Plan { wire: Wire::Proxied, ..Plan::default() }).await;
-    let wire = cluster.wire.as_ref().expect("a proxied wire");
+    let cluster = DevCluster::start(&ClusterOptions {
+        network: PeerNetwork::Proxied,
+        ..ClusterOptions::default()
+    })
+    .await;
+    let wire = cluster.proxy.as_ref().expect("a proxied wire");
     let mut load = Load::storm(&cluster, clients(4), 8, seed);
 
     let mut heals = Vec::new();
@@ -26,22 +30,22 @@ async fn a_leader_cut_off_from_its_peers_serves_nothing() {
         let mut caller = load.caller(&cluster, 1000);
         let leader = cluster.leader().await;
         let others: Vec<_> = cluster.alive().into_iter().filter(|node| *node != leader).collect();
-        let value = revocable(&mut caller, leader, &format!("cut-off-{partition}")).await;
+        let value = create_test_value(&mut caller, leader, &format!("cut-off-{partition}")).await;
 
-        match [Link::CUT, Link::BLACK_HOLE, Link::NO_ANSWERS][partition % 3] {
+        match [Link::CUT, Link::BLACK_HOLE, Link::NO_RESPONSES][partition % 3] {
             // An asymmetric partition: the leader's messages arrive, but it receives nothing.
-            Link::NO_ANSWERS => {
+            Link::NO_RESPONSES => {
                 for other in &others {
-                    wire.set(leader, *other, Link::NO_ANSWERS);
-                    wire.set(*other, leader, Link { requests: Lane::Hold, ..Link::default() });
+                    wire.set(leader, *other, Link::NO_RESPONSES);
+                    wire.set(*other, leader, Link { requests: Delivery::Hold, ..Link::default() });
                 }
             }
-            link => wire.part(&[leader], link),
+            link => wire.partition(&[leader], link),
         }
         revoke(&caller, &others, &value.key).await;
-        refused_everywhere(&cluster, &load, &value).await;
+        assert_rejected_everywhere(&cluster, &load, &value).await;
         // The majority side keeps serving without the old leader.
-        revocable(&mut caller, cluster.leader_among(&others).await, "meanwhile").await;
+        create_test_value(&mut caller, cluster.leader_among(&others).await, "meanwhile").await;
 
         let healed = Instant::now();
         wire.heal();
@@ -55,26 +59,30 @@ async fn a_leader_cut_off_from_its_peers_serves_nothing() {
     heals.sort();
     figure("partitions of the leader", partitions);
     figure("longest time to heal", format!("{} ms", heals[heals.len() - 1].as_millis()));
-    judge("partition", seed, &load.recorder.history());
-    judge_receipts(&cluster, &load.recorder.history()).await;
+    check_history("partition", seed, &load.recorder.history());
+    check_receipts(&cluster, &load.recorder.history()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_link_slows_nobody_else() {
-    let cluster = DevCluster::start(&Plan { wire: Wire::Proxied, ..Plan::default() }).await;
-    let wire = cluster.wire.as_ref().expect("a proxied wire");
+    let cluster = DevCluster::start(&ClusterOptions {
+        network: PeerNetwork::Proxied,
+        ..ClusterOptions::default()
+    })
+    .await;
+    let wire = cluster.proxy.as_ref().expect("a proxied wire");
     let load = Load::storm(&cluster, 0, 1, 0);
     let mut caller = load.caller(&cluster, 0);
     let leader = cluster.leader().await;
     let slow = (leader + 1) % 3;
     wire.set(leader, slow, Link::slow(Duration::from_millis(80)));
     let start = Instant::now();
-    let value = revocable(&mut caller, leader, "quick").await;
+    let value = create_test_value(&mut caller, leader, "quick").await;
     for _ in 0..20 {
         assert!(matches!(caller.decrypt(leader, &value).await, Outcome::Ok(_)));
     }
     let each = start.elapsed() / 23;
     // The fast follower completes the quorum, so the slow link must add no latency.
     assert!(each < Duration::from_millis(80), "{each:?} an operation");
-    judge("slow-link", 0, &load.recorder.history());
+    check_history("slow-link", 0, &load.recorder.history());
 }

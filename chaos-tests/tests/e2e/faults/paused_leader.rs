@@ -4,27 +4,27 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::history::{Action, Outcome};
 use chaos_tests::random::Random;
 use chaos_tests::workload::{Caller, Load, Value};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::e2e::support::audit::judge_receipts;
-use crate::e2e::support::{clients, figure, judge, size};
+use crate::e2e::support::audit::check_receipts;
+use crate::e2e::support::{check_history, clients, figure, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_leader_honours_what_was_revoked_meanwhile() {
     let seed = Random::seed();
     let pauses = size("CHAOS_PAUSES", 3);
-    let cluster = DevCluster::start(&Plan::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let mut load = Load::storm(&cluster, clients(4), 8, seed);
 
     for pause in 0..pauses {
         let mut caller = load.caller(&cluster, 1000);
         let leader = cluster.leader().await;
-        let value = revocable(&mut caller, leader, &format!("revoked-{pause}")).await;
+        let value = create_test_value(&mut caller, leader, &format!("revoked-{pause}")).await;
 
         cluster.pause(leader);
         let others: Vec<_> = cluster.alive().into_iter().filter(|node| *node != leader).collect();
@@ -39,15 +39,15 @@ async fn a_paused_leader_honours_what_was_revoked_meanwhile() {
         }
         sleep(Duration::from_millis(100)).await;
         cluster.resume(leader);
-        refused_everywhere(&cluster, &load, &value).await;
+        assert_rejected_everywhere(&cluster, &load, &value).await;
         for outcome in waiting.join_all().await {
             assert!(!matches!(outcome, Outcome::Ok(_)), "the old leader opened it: {outcome:?}");
         }
         cluster.await_serving(leader).await;
     }
     load.stop().await;
-    let rule = judge("paused-leader", seed, &load.recorder.history());
-    judge_receipts(&cluster, &load.recorder.history()).await;
+    let rule = check_history("paused-leader", seed, &load.recorder.history());
+    check_receipts(&cluster, &load.recorder.history()).await;
     figure("leaders paused", pauses);
     figure("revocations acknowledged", rule.revocations);
     figure("uses called after a revocation", rule.probes);
@@ -56,7 +56,7 @@ async fn a_paused_leader_honours_what_was_revoked_meanwhile() {
 }
 
 /// Creates a key and returns a ciphertext that was verified to decrypt with it.
-pub(crate) async fn revocable(caller: &mut Caller, node: usize, key: &str) -> Value {
+pub(crate) async fn create_test_value(caller: &mut Caller, node: usize, key: &str) -> Value {
     let give_up = Instant::now() + Duration::from_secs(30);
     let mut attempt = 0;
     loop {
@@ -86,7 +86,7 @@ pub(crate) async fn revoke(caller: &Caller, nodes: &[usize], key: &str) {
 }
 
 /// Asserts that decrypting fails on every node, immediately and after 1, 10 and 100 ms.
-pub(crate) async fn refused_everywhere(cluster: &DevCluster, load: &Load, value: &Value) {
+pub(crate) async fn assert_rejected_everywhere(cluster: &DevCluster, load: &Load, value: &Value) {
     let mut probes = JoinSet::new();
     let value = Arc::new(value.clone());
     for node in 0..cluster.nodes.len() {

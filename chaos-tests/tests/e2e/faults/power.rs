@@ -3,21 +3,21 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::ext4::Ext4;
 use chaos_tests::history::Outcome;
 use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use tokio::time::{Instant, sleep};
 
-use crate::e2e::support::audit::judge_receipts;
-use crate::e2e::support::{clients, figure, judge, lost, size, until};
+use crate::e2e::support::audit::check_receipts;
+use crate::e2e::support::{check_history, clients, count_lost, figure, size, until};
 
 /// The size of each node's file system. The image file is sparse.
 const DISK_MIB: u64 = 4 << 10;
 /// How many writes must be acknowledged in each round before the power is cut.
 const CHANGES: usize = 150;
-const LONGER: Duration = Duration::from_millis(700);
+const MAX_EXTRA_DELAY: Duration = Duration::from_millis(700);
 /// How many recent keys and ciphertexts are checked after each round. The final check covers all.
 const LATEST: usize = 100;
 
@@ -26,24 +26,25 @@ async fn the_power_fails_for_all_nodes_at_once() {
     let seed = Random::seed();
     let mut random = Random::new(seed);
     let rounds = size("CHAOS_ROUNDS", 2);
-    let mut cluster = DevCluster::start(&Plan::default()).await;
-    let mut disks = on_disks_of_their_own(&mut cluster).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let mut disks = move_to_ext4(&mut cluster).await;
     let mut load = Load::changes(&cluster, clients(8), seed);
 
     let (mut lost_in_rounds, mut recoveries) = (0, Vec::new());
     for round in 1..=rounds {
-        let due = load.ledger.size().1 + CHANGES;
-        until("changes are made", Duration::from_mins(2), || load.ledger.size().1 >= due).await;
-        let longer = random.within(0..u64::try_from(LONGER.as_millis()).expect("short"));
+        let due = load.acknowledged.size().1 + CHANGES;
+        until("changes are made", Duration::from_mins(2), || load.acknowledged.size().1 >= due)
+            .await;
+        let longer = random.within(0..u64::try_from(MAX_EXTRA_DELAY.as_millis()).expect("short"));
         sleep(Duration::from_millis(longer)).await;
 
         Ext4::power_off(&disks);
         for node in 0..disks.len() {
             cluster.kill(node);
         }
-        let acknowledged = load.ledger.size();
+        let acknowledged = load.acknowledged.size();
         for (node, disk) in disks.iter_mut().enumerate() {
-            cluster.await_end(node).await;
+            cluster.await_exit(node).await;
             disk.power_on();
         }
         let began = Instant::now();
@@ -55,7 +56,7 @@ async fn the_power_fails_for_all_nodes_at_once() {
         }
         first_change(&cluster, &load, round).await;
         recoveries.push(began.elapsed());
-        let lost = lost(&cluster, &load, LATEST).await;
+        let lost = count_lost(&cluster, &load, LATEST).await;
         lost_in_rounds += lost;
         println!(
             "round {round} of {rounds}: {} keys, {} values, lost {lost}, back after {} ms",
@@ -66,29 +67,29 @@ async fn the_power_fails_for_all_nodes_at_once() {
     }
     load.stop().await;
     cluster.await_caught_up().await;
-    let lost = lost(&cluster, &load, 0).await;
+    let lost = count_lost(&cluster, &load, 0).await;
     recoveries.sort();
     figure("power losses of all nodes", rounds);
-    figure("keys acknowledged", load.ledger.size().0);
-    figure("values acknowledged", load.ledger.size().1);
+    figure("keys acknowledged", load.acknowledged.size().0);
+    figure("values acknowledged", load.acknowledged.size().1);
     figure("acknowledged and lost", lost + lost_in_rounds);
     figure("torn ends of logs trimmed", trimmed(&cluster));
     let (median, worst) = (recoveries[recoveries.len() / 2], recoveries[recoveries.len() - 1]);
     figure("from power to the first change, median", format!("{} ms", median.as_millis()));
     figure("from power to the first change, worst", format!("{} ms", worst.as_millis()));
-    judge("power-loss", seed, &load.recorder.history());
-    judge_receipts(&cluster, &load.recorder.history()).await;
+    check_history("power-loss", seed, &load.recorder.history());
+    check_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost + lost_in_rounds, 0, "what was acknowledged must outlive a loss of power");
     drop(cluster);
 }
 
 /// Moves each node's data directory onto its own ext4 file system.
-pub(crate) async fn on_disks_of_their_own(cluster: &mut DevCluster) -> Vec<Ext4> {
+pub(crate) async fn move_to_ext4(cluster: &mut DevCluster) -> Vec<Ext4> {
     let mut disks = Vec::new();
     for node in 0..cluster.nodes.len() {
         cluster.kill(node);
-        cluster.await_end(node).await;
-        disks.push(Ext4::under(&cluster.nodes[node].data_dir, DISK_MIB));
+        cluster.await_exit(node).await;
+        disks.push(Ext4::mount_at(&cluster.nodes[node].data_dir, DISK_MIB));
         cluster.restart(node).await;
     }
     disks

@@ -2,25 +2,25 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::history::Outcome;
-use chaos_tests::joining_node::said;
+use chaos_tests::joining_node::output_text;
 use chaos_tests::random::Random;
-use chaos_tests::workload::{Amount, Load};
+use chaos_tests::workload::{Load, LoadSize};
 use tokio::time::Instant;
 use wire::{NodeStatus, Role};
 
-use crate::e2e::keys::kek_rotation::settled;
+use crate::e2e::keys::kek_rotation::await_rotation;
 use crate::e2e::operations::join::admit;
-use crate::e2e::support::{clients, figure, judge, size, until, until_status};
+use crate::e2e::support::{check_history, clients, figure, size, until, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotation_join_and_evict_work_and_it_catches_up() {
     let seed = Random::seed();
-    let mut cluster = DevCluster::start(&Plan::default()).await;
-    let amount = Amount { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let amount = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };
     let mut load = Load::values(&cluster, clients(4), amount, seed);
-    let ledger = load.ledger.clone();
+    let ledger = load.acknowledged.clone();
     until("values are made", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
 
     let leader = cluster.leader().await;
@@ -29,18 +29,18 @@ async fn rotation_join_and_evict_work_and_it_catches_up() {
     cluster.kill(down);
     let began = Instant::now();
     let before = cluster.status().await.kek.epoch;
-    let rotated = cluster.operator(&["cluster", "rotate-kek", "--wait", "--timeout", "10m"]).await;
-    assert!(rotated.status.success(), "{}", said(&rotated));
-    let status = settled(&cluster, before).await;
+    let rotated = cluster.run_cli(&["cluster", "rotate-kek", "--wait", "--timeout", "10m"]).await;
+    assert!(rotated.status.success(), "{}", output_text(&rotated));
+    let status = await_rotation(&cluster, before).await;
     assert_eq!(status.kek.absent, [cluster.nodes[down].id], "what is missing is told");
-    assert!(said(&rotated).contains("which do not answer"), "{}", said(&rotated));
+    assert!(output_text(&rotated).contains("which do not answer"), "{}", output_text(&rotated));
     figure("seconds of a rotation without it", format!("{:.1}", began.elapsed().as_secs_f64()));
 
     let began = Instant::now();
-    let newcomer = cluster.newcomer("n4").await;
+    let newcomer = cluster.start_joining_node("n4").await;
     let id = admit(&cluster, &newcomer).await;
-    newcomer.becomes(&mut cluster, id);
-    let joined = settled(&cluster, status.kek.epoch).await;
+    newcomer.add_to_cluster(&mut cluster, id);
+    let joined = await_rotation(&cluster, status.kek.epoch).await;
     until_status(&cluster, "the newcomer votes", Duration::from_mins(2), |status| {
         let votes = |node: &NodeStatus| node.id == id && node.role == Some(Role::Follower);
         status.nodes.iter().any(votes)
@@ -53,11 +53,11 @@ async fn rotation_join_and_evict_work_and_it_catches_up() {
     let began = Instant::now();
     let lost = cluster.nodes[evicted].id;
     let gone =
-        cluster.operator(&["cluster", "evict", &lost.to_string(), "--hsm-lost", "--yes"]).await;
-    assert!(gone.status.success(), "{}", said(&gone));
+        cluster.run_cli(&["cluster", "evict", &lost.to_string(), "--hsm-lost", "--yes"]).await;
+    assert!(gone.status.success(), "{}", output_text(&gone));
     cluster.kill(evicted);
     let exposure = loop {
-        let status = settled(&cluster, joined.kek.epoch).await;
+        let status = await_rotation(&cluster, joined.kek.epoch).await;
         let [exposure] = &status.exposures[..] else { panic!("{:?}", status.exposures) };
         if exposure.rotated_at.is_some() {
             break exposure.clone();
@@ -71,18 +71,18 @@ async fn rotation_join_and_evict_work_and_it_catches_up() {
     // The returning node must catch up on a new KEK, a new member and an eviction.
     let began = Instant::now();
     cluster.restart(down).await;
-    let status = settled(&cluster, joined.kek.epoch).await;
+    let status = await_rotation(&cluster, joined.kek.epoch).await;
     assert!(status.kek.absent.is_empty(), "{:?}", status.kek);
     figure("seconds until it caught up", format!("{:.1}", began.elapsed().as_secs_f64()));
-    let values = load.ledger.values();
+    let values = load.acknowledged.values();
     let caller = load.caller(&cluster, 1000);
     for node in [down, 3] {
-        cluster.lead(node).await;
+        cluster.make_leader(node).await;
         for value in &values {
             let opened = caller.decrypt(node, value).await;
             assert!(matches!(opened, Outcome::Ok(_)), "node {node} leads: {opened:?}");
         }
     }
     figure("values decrypted by it and by the newcomer as leader", values.len());
-    judge("voter-down", seed, &load.recorder.history());
+    check_history("voter-down", seed, &load.recorder.history());
 }

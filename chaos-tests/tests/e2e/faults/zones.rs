@@ -2,26 +2,26 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::history::Outcome;
 use chaos_tests::random::Random;
-use chaos_tests::workload::{Amount, Load};
+use chaos_tests::workload::{Load, LoadSize};
 use tokio::time::{Instant, sleep};
 
-use crate::e2e::faults::paused_leader::revocable;
-use crate::e2e::support::audit::judge_receipts;
-use crate::e2e::support::{clients, figure, judge, size, until};
+use crate::e2e::faults::paused_leader::create_test_value;
+use crate::e2e::support::audit::check_receipts;
+use crate::e2e::support::{check_history, clients, figure, size, until};
 
 const ZONES: &[&str] = &["a", "a", "b", "b", "c"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_one_zone_may_be_lost() {
     let seed = Random::seed();
-    let plan = Plan { nodes: 5, zones: ZONES, ..Plan::default() };
+    let plan = ClusterOptions { nodes: 5, zones: ZONES, ..ClusterOptions::default() };
     let mut cluster = DevCluster::start(&plan).await;
-    let amount = Amount { keys: 20, values: size("CHAOS_VALUES", 100) };
+    let amount = LoadSize { keys: 20, values: size("CHAOS_VALUES", 100) };
     let mut load = Load::values(&cluster, clients(4), amount, seed);
-    let ledger = load.ledger.clone();
+    let ledger = load.acknowledged.clone();
     until("values are made", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
 
     let mut outages = Vec::new();
@@ -40,7 +40,7 @@ async fn any_one_zone_may_be_lost() {
             }
         }
         let leader = cluster.leader().await;
-        revocable(&mut caller, leader, &format!("without-{zone}")).await;
+        create_test_value(&mut caller, leader, &format!("without-{zone}")).await;
         outages.push(format!("{zone}: {} ms", killed.elapsed().as_millis()));
         for node in nodes {
             cluster.restart(node).await;
@@ -49,8 +49,8 @@ async fn any_one_zone_may_be_lost() {
     }
     load.stop().await;
     figure("zones lost, and until everything worked through every node left", outages.join(", "));
-    judge("zones", seed, &load.recorder.history());
-    judge_receipts(&cluster, &load.recorder.history()).await;
+    check_history("zones", seed, &load.recorder.history());
+    check_receipts(&cluster, &load.recorder.history()).await;
 }
 
 async fn survives_a_zone(cluster: &DevCluster) {

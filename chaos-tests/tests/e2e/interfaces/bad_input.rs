@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use client::{Client, Repeat, Request, Response};
 use http::{HeaderName, HeaderValue, Method};
 use serde_json::{Value, json};
@@ -19,8 +19,8 @@ struct Row {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn bad_input_is_told_apart_and_changes_nothing() {
-    let cluster = DevCluster::start(&Plan::default()).await;
+async fn bad_input_gets_specific_errors_and_changes_nothing() {
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.client();
     for key in ["mine", "theirs"] {
         post(&client, "/v1/keys", &json!({ "name": key })).await;
@@ -42,7 +42,7 @@ async fn bad_input_is_told_apart_and_changes_nothing() {
     for Row { says, request, codes, names } in rows {
         for node in cluster.alive() {
             let answer = cluster.direct(node).send(request.clone()).await;
-            let said = answer.map_err(|error| error.to_string()).and_then(|it| told(&it));
+            let said = answer.map_err(|error| error.to_string()).and_then(|it| parse_problem(&it));
             match said {
                 Ok((code, detail)) if codes.contains(&&*code) && detail.contains(names) => {}
                 other => {
@@ -56,18 +56,18 @@ async fn bad_input_is_told_apart_and_changes_nothing() {
     let stranger = Client::builder([cluster.nodes[0].address.clone()]).ca_pem(ca);
     for stranger in [stranger.clone(), stranger.token("sr_nobody")] {
         let answer = stranger.build().expect("a client").send(Request::get("/v1/keys")).await;
-        let (code, _) = told(&answer.expect("an answer")).expect("a problem");
+        let (code, _) = parse_problem(&answer.expect("an answer")).expect("a problem");
         assert_eq!(code, "unauthenticated");
     }
     assert!(wrong.is_empty(), "{} wrong answers:\n{}", wrong.len(), wrong.join("\n"));
     let after = client.all_keys(&ListKeys::default()).await.expect("the list");
     assert_eq!(before, after, "nothing has changed");
-    what_encrypt_answers_is_taken(&cluster).await;
+    full_batch_round_trips(&cluster).await;
 }
 
 /// Checks on every node that a maximum-size encrypt batch can be decrypted in one batch, although
 /// ciphertexts are longer than plaintexts.
-async fn what_encrypt_answers_is_taken(cluster: &DevCluster) {
+async fn full_batch_round_trips(cluster: &DevCluster) {
     let plaintext = vec![7; 740];
     let item = || wire::Encrypt {
         plaintext: plaintext.clone().into(),
@@ -331,7 +331,7 @@ fn ciphertexts(mine: &[u8], theirs: &[u8]) -> Vec<Row> {
 }
 
 /// Checks that the response is a well-formed problem document, and returns its code and detail.
-fn told(response: &Response) -> Result<(String, String), String> {
+fn parse_problem(response: &Response) -> Result<(String, String), String> {
     let problem = response.problem().ok_or_else(|| format!("{}: no problem", response.status))?;
     let media = response.headers.get(http::header::CONTENT_TYPE).map(HeaderValue::as_bytes);
     if media != Some(PROBLEM_JSON.as_bytes()) {

@@ -8,33 +8,33 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
-use chaos_tests::joining_node::{run, said};
-use chaos_tests::terminal::{answered, printed};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
+use chaos_tests::joining_node::{output_text, run};
+use chaos_tests::terminal::{run_with_input, run_with_width};
 use serde_json::Value;
 
 use crate::e2e::support::{until, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_command_line_helps_a_person() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let survives = |status: &wire::ClusterStatus| status.survives.nodes == 1;
     until_status(&cluster, "a node may be lost", Duration::from_mins(1), survives).await;
 
     nodes_have_names(&cluster).await;
-    a_reader_may_leave_early(&cluster);
+    a_closed_pipe_is_not_an_error(&cluster);
     tables_fit_into_the_window(&cluster).await;
     a_person_is_asked_before_a_key_is_destroyed(&cluster).await;
     status_finds_the_cluster_behind_addresses_that_hang(&cluster).await;
-    a_loss_is_told_in_one_line(&mut cluster).await;
+    quorum_loss_is_reported_in_one_line(&mut cluster).await;
 }
 
-async fn typed(cluster: &DevCluster, words: &str) -> Output {
-    cluster.operator(&words.split(' ').collect::<Vec<_>>()).await
+async fn run_cli(cluster: &DevCluster, words: &str) -> Output {
+    cluster.run_cli(&words.split(' ').collect::<Vec<_>>()).await
 }
 
 fn stdout(output: &Output) -> String {
-    assert!(output.status.success(), "{}: {}", output.status, said(output));
+    assert!(output.status.success(), "{}: {}", output.status, output_text(output));
     String::from_utf8(output.stdout.clone()).expect("it prints text")
 }
 
@@ -44,36 +44,36 @@ async fn nodes_have_names(cluster: &DevCluster) {
         let status = cluster.status().await;
         status.nodes.iter().any(|node| node.id == third.id && node.cordoned)
     };
-    stdout(&typed(cluster, &format!("cluster cordon {}", third.name)).await);
+    stdout(&run_cli(cluster, &format!("cluster cordon {}", third.name)).await);
     assert!(is_cordoned().await);
-    stdout(&typed(cluster, &format!("cluster uncordon {}", third.id)).await);
+    stdout(&run_cli(cluster, &format!("cluster uncordon {}", third.id)).await);
     assert!(!is_cordoned().await);
-    let unknown = typed(cluster, "cluster cordon n9").await;
+    let unknown = run_cli(cluster, "cluster cordon n9").await;
     assert_eq!(unknown.status.code(), Some(1));
-    assert!(said(&unknown).contains("there is no node n9"), "{}", said(&unknown));
-    let names = stdout(&typed(cluster, "cluster transfer-leader --to n2").await);
+    assert!(output_text(&unknown).contains("there is no node n9"), "{}", output_text(&unknown));
+    let names = stdout(&run_cli(cluster, "cluster transfer-leader --to n2").await);
     assert_eq!(names, "");
 }
 
 async fn a_person_is_asked_before_a_key_is_destroyed(cluster: &DevCluster) {
-    stdout(&typed(cluster, "key create letters").await);
+    stdout(&run_cli(cluster, "key create letters").await);
     let asked = |answer: &str| {
-        let command = cluster.operator_command(&["key", "destroy", "letters"]);
-        answered(command.into_std(), answer)
+        let command = cluster.cli_command(&["key", "destroy", "letters"]);
+        run_with_input(command.into_std(), answer)
     };
     let (status, seen) = asked("no");
     assert!(!status.success() && seen.contains("can not be read afterwards"), "{seen}");
-    assert!(stdout(&typed(cluster, "key show letters").await).contains("enabled"));
+    assert!(stdout(&run_cli(cluster, "key show letters").await).contains("enabled"));
     let (status, seen) = asked("yes");
     assert!(status.success() && seen.contains("destroys at"), "{seen}");
     // Without a terminal there is no confirmation prompt, and the output stays compatible with
     // existing scripts.
-    stdout(&typed(cluster, "key cancel-destruction letters").await);
-    assert!(stdout(&typed(cluster, "key destroy letters").await).contains("destroyed at"));
+    stdout(&run_cli(cluster, "key cancel-destruction letters").await);
+    assert!(stdout(&run_cli(cluster, "key destroy letters").await).contains("destroyed at"));
 }
 
 /// Checks that commands exit quietly when stdout is closed early, as with `| head`.
-fn a_reader_may_leave_early(cluster: &DevCluster) {
+fn a_closed_pipe_is_not_an_error(cluster: &DevCluster) {
     let config = cluster.nodes[0].config.display().to_string();
     for words in [
         "--help",
@@ -86,29 +86,30 @@ fn a_reader_may_leave_early(cluster: &DevCluster) {
     ] {
         let (reader, writer) = std::io::pipe().expect("a pipe");
         drop(reader);
-        let mut command =
-            cluster.operator_command(&words.split(' ').collect::<Vec<_>>()).into_std();
+        let mut command = cluster.cli_command(&words.split(' ').collect::<Vec<_>>()).into_std();
         let child = command.stdin(Stdio::null()).stdout(writer).stderr(Stdio::piped()).spawn();
         let output = child.and_then(std::process::Child::wait_with_output).expect("it runs");
-        assert!(output.status.success(), "{words}: {}: {}", output.status, said(&output));
-        assert_eq!(said(&output), "", "{words}");
+        assert!(output.status.success(), "{words}: {}: {}", output.status, output_text(&output));
+        assert_eq!(output_text(&output), "", "{words}");
     }
 }
 
 async fn tables_fit_into_the_window(cluster: &DevCluster) {
-    stdout(&typed(cluster, "key create a-key-with-a-rather-long-name --rotation-period 90d").await);
+    stdout(
+        &run_cli(cluster, "key create a-key-with-a-rather-long-name --rotation-period 90d").await,
+    );
     for words in ["status", "cluster status", "cluster status -o wide", "key list"] {
         for columns in [60, 100] {
-            let command = cluster.operator_command(&words.split(' ').collect::<Vec<_>>());
-            let text = printed(command.into_std(), columns);
+            let command = cluster.cli_command(&words.split(' ').collect::<Vec<_>>());
+            let text = run_with_width(command.into_std(), columns);
             let widest = text.lines().map(|line| line.trim_end().chars().count()).max();
             assert!(widest <= Some(columns.into()), "{words} in {columns} columns:\n{text}");
         }
     }
-    let piped = stdout(&typed(cluster, "key list").await);
+    let piped = stdout(&run_cli(cluster, "key list").await);
     let columns: Vec<_> = piped.lines().next().expect("a header").split_whitespace().collect();
     assert_eq!(columns, ["NAME", "ALGORITHM", "STATE", "VERSION", "CREATED", "ROTATES"]);
-    let names = stdout(&typed(cluster, "key list -o name").await);
+    let names = stdout(&run_cli(cluster, "key list -o name").await);
     assert_eq!(names, "a-key-with-a-rather-long-name\n");
 }
 
@@ -120,7 +121,7 @@ async fn status_finds_the_cluster_behind_addresses_that_hang(cluster: &DevCluste
         hanging.each_ref().map(|it| it.local_addr().expect("bound").to_string()).to_vec();
     addresses.push(cluster.nodes[1].address.clone());
     for words in [&["status", "-o", "json"][..], &["key", "list"]] {
-        let mut command = cluster.operator_command(words);
+        let mut command = cluster.cli_command(words);
         let output = run(command.env("STRONGROOM_ADDR", addresses.join(","))).await;
         let text = stdout(&output);
         if words[0] == "status" {
@@ -130,31 +131,31 @@ async fn status_finds_the_cluster_behind_addresses_that_hang(cluster: &DevCluste
     }
 }
 
-async fn a_loss_is_told_in_one_line(cluster: &mut DevCluster) {
-    stdout(&typed(cluster, "status --check").await);
+async fn quorum_loss_is_reported_in_one_line(cluster: &mut DevCluster) {
+    stdout(&run_cli(cluster, "status --check").await);
     cluster.kill(1);
-    cluster.await_end(1).await;
+    cluster.await_exit(1).await;
     let gone = |status: &wire::ClusterStatus| status.survives.nodes == 0;
     until_status(cluster, "the loss is seen", Duration::from_mins(1), gone).await;
-    let fragile = typed(cluster, "status --check").await;
-    assert_eq!(fragile.status.code(), Some(2), "{}", said(&fragile));
-    assert!(said(&fragile).contains("n2 (id "), "{}", said(&fragile));
+    let fragile = run_cli(cluster, "status --check").await;
+    assert_eq!(fragile.status.code(), Some(2), "{}", output_text(&fragile));
+    assert!(output_text(&fragile).contains("n2 (id "), "{}", output_text(&fragile));
 
     cluster.kill(2);
-    cluster.await_end(2).await;
-    let list = typed(cluster, "key list").await;
-    assert_eq!(list.status.code(), Some(2), "{}", said(&list));
-    let told = said(&list);
+    cluster.await_exit(2).await;
+    let list = run_cli(cluster, "key list").await;
+    assert_eq!(list.status.code(), Some(2), "{}", output_text(&list));
+    let told = output_text(&list);
     assert_eq!(told.lines().count(), 1, "{told}");
     assert!(told.contains("no quorum") && told.contains("n2 (") && told.contains("n3 ("), "{told}");
     assert!(told.contains(", since 2"), "{told}");
 
-    let status = stdout(&typed(cluster, "status").await);
+    let status = stdout(&run_cli(cluster, "status").await);
     let lines = status.lines().filter(|line| line.starts_with("no quorum"));
     assert_eq!(lines.count(), 1, "{status}");
-    assert_eq!(typed(cluster, "status --check").await.status.code(), Some(2));
+    assert_eq!(run_cli(cluster, "status --check").await.status.code(), Some(2));
     let config = cluster.nodes[0].config.display().to_string();
-    let stale = stdout(&typed(cluster, &format!("status --stale --config {config}")).await);
+    let stale = stdout(&run_cli(cluster, &format!("status --stale --config {config}")).await);
     assert!(stale.contains("local node") && stale.contains("lineage"), "{stale}");
 }
 

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
 use chaos_tests::isolated;
-use chaos_tests::joining_node::said;
+use chaos_tests::joining_node::output_text;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::process::Command;
@@ -15,7 +15,7 @@ use wire::Time;
 
 use crate::e2e::support::until;
 
-const START_MAX: Duration = Duration::from_mins(3);
+const START_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// The documentation sections whose commands the test runs. Sections that install software are left
 /// out.
@@ -46,12 +46,12 @@ async fn the_pages_are_typed_word_for_word() {
     let mut dev = shell(home.path(), "exec \"$PROGRAM\" dev");
     let mut dev = dev.env("CARGO_PKG_NAME", "strongroom").stdout(log).spawn().expect("it runs");
     let described = home.path().join("strongroom-dev/cluster.json");
-    until("a whole cluster", START_MAX, || described.exists()).await;
+    until("a whole cluster", START_TIMEOUT, || described.exists()).await;
 
     let commands: String = PAGES.iter().map(|(page, headings)| commands(page, headings)).collect();
     let script = format!("trap 'echo \"failed: $BASH_COMMAND\"' ERR\n{commands}{START_PAGE}");
     let typed = shell(home.path(), &script).output().await.expect("it runs");
-    let said = said(&typed);
+    let said = output_text(&typed);
     println!("{said}");
     let failed: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("failed: ")).collect();
     // This command is meant to fail, because the README's tour has disabled the key by then.
@@ -81,7 +81,7 @@ async fn the_pages_are_typed_word_for_word() {
         std::net::TcpListener::bind(("127.0.0.1", port)).expect("all nodes are stopped");
     }
     let late = shell(home.path(), "\"$PROGRAM\" dev restart n1").output().await.expect("it runs");
-    refused(&late, "the cluster is stopped: `strongroom dev` starts");
+    assert_fails(&late, "the cluster is stopped: `strongroom dev` starts");
 }
 
 fn shell(home: &Path, script: &str) -> Command {
@@ -109,7 +109,7 @@ fn commands(page: &str, headings: &[&str]) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_is_killed_and_restarted() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let data = cluster.folder().join("data");
     let type_in = async |words: &[&str]| {
         let mut command = Command::new(binary());
@@ -123,35 +123,35 @@ async fn one_node_is_killed_and_restarted() {
     };
     let first = process();
 
-    refused(&type_in(&["kill", "n4"]).await, "there is no node \"n4\", but n1, n2, n3");
-    done(&type_in(&["kill", "n2"]).await, "n2 is killed");
-    refused(&type_in(&["kill", "n2"]).await, "n2 does not run");
+    assert_fails(&type_in(&["kill", "n4"]).await, "there is no node \"n4\", but n1, n2, n3");
+    assert_succeeds(&type_in(&["kill", "n2"]).await, "n2 is killed");
+    assert_fails(&type_in(&["kill", "n2"]).await, "n2 does not run");
     let id = cluster.nodes[1].id.to_string();
-    done(&type_in(&["restart", &id]).await, "n2 serves");
+    assert_succeeds(&type_in(&["restart", &id]).await, "n2 serves");
     cluster.await_serving(1).await;
     let second = process();
     assert_ne!(first, second);
     // Restarting a running node stops it first.
-    done(&type_in(&["restart", "n2"]).await, "n2 serves");
+    assert_succeeds(&type_in(&["restart", "n2"]).await, "n2 serves");
     assert_ne!(second, process());
 
     // `dev kill` also finds a node that was started manually.
     cluster.kill(0);
     cluster.restart(0).await;
-    done(&type_in(&["kill", "n1"]).await, "n1 is killed");
-    assert!(!cluster.runs(0));
+    assert_succeeds(&type_in(&["kill", "n1"]).await, "n1 is killed");
+    assert!(!cluster.is_running(0));
 
-    refused(&type_in(&["--nodes", "5", "kill", "n1"]).await, "cannot be used with");
+    assert_fails(&type_in(&["--nodes", "5", "kill", "n1"]).await, "cannot be used with");
     let elsewhere = Command::new(binary()).args(["dev", "kill", "n1"]).current_dir("/").output();
-    refused(&elsewhere.await.expect("it runs"), "strongroom-dev holds no cluster");
+    assert_fails(&elsewhere.await.expect("it runs"), "strongroom-dev holds no cluster");
 }
 
-fn done(output: &Output, says: &str) {
-    let said = said(output);
+fn assert_succeeds(output: &Output, says: &str) {
+    let said = output_text(output);
     assert!(output.status.success() && said.contains(says), "{}: {said}", output.status);
 }
 
-fn refused(output: &Output, says: &str) {
-    let said = said(output);
+fn assert_fails(output: &Output, says: &str) {
+    let said = output_text(output);
     assert!(output.status.code() == Some(1) && said.contains(says), "{}: {said}", output.status);
 }

@@ -4,19 +4,19 @@
 use std::fs;
 use std::path::Path;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
-use chaos_tests::joining_node::{run, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::joining_node::{output_text, run};
 use tokio::process::Command;
 
 /// Runs a bash script in `folder`, with `strongroom` on `PATH` and the cluster's credentials set.
 /// Returns its stdout.
 async fn shell(cluster: &DevCluster, folder: &Path, lines: &str) -> String {
-    let output = run(&mut typed(cluster, folder, &["bash"], lines)).await;
-    assert!(output.status.success(), "{lines}\n{}", said(&output));
+    let output = run(&mut shell_command(cluster, folder, &["bash"], lines)).await;
+    assert!(output.status.success(), "{lines}\n{}", output_text(&output));
     String::from_utf8(output.stdout).expect("text")
 }
 
-fn typed(cluster: &DevCluster, folder: &Path, bash: &[&str], lines: &str) -> Command {
+fn shell_command(cluster: &DevCluster, folder: &Path, bash: &[&str], lines: &str) -> Command {
     let program = chaos_tests::dev_cluster::binary();
     let program = program.parent().expect("it is in a folder").display().to_string();
     let path = std::env::var("PATH").expect("there is a PATH");
@@ -30,7 +30,8 @@ fn typed(cluster: &DevCluster, folder: &Path, bash: &[&str], lines: &str) -> Com
 
 /// Writes `plain` and its ciphertext `sealed` into the folder, and returns the content of `plain`.
 async fn cluster_with_encrypted_file(folder: &Path) -> (DevCluster, Vec<u8>) {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let plain: Vec<u8> = (0..200_000_u32).map(|at| (at % 251) as u8).collect();
     fs::write(folder.join("plain"), &plain).expect("written");
     let encrypt = "strongroom key create k; strongroom encrypt -k k --aad x plain --out sealed";
@@ -39,7 +40,7 @@ async fn cluster_with_encrypted_file(folder: &Path) -> (DevCluster, Vec<u8>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn output_goes_where_it_is_told_and_a_reader_of_one_s_own_opens_it() {
+async fn output_goes_to_descriptors_and_the_documented_reader_decrypts() {
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
     let (cluster, plain) = cluster_with_encrypted_file(folder).await;
@@ -101,8 +102,8 @@ async fn a_mounted_file_is_overwritten_in_place() {
     let lines = "mount --bind behind mounted
                  strongroom decrypt --aad x sealed --force --out mounted; cmp mounted plain; ls -A > names";
     let isolated = ["unshare", "--mount", "--map-root-user", "bash"];
-    let output = run(&mut typed(cluster, folder, &isolated, lines)).await;
-    assert!(output.status.success(), "{}", said(&output));
+    let output = run(&mut shell_command(cluster, folder, &isolated, lines)).await;
+    assert!(output.status.success(), "{}", output_text(&output));
     assert_eq!(
         fs::read(folder.join("behind")).expect("it is there"),
         fs::read(folder.join("plain")).expect("it is there")

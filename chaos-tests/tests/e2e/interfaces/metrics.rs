@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use tokio::time::{Instant, sleep};
 
 use crate::e2e::support::{metric, metrics};
 
-const SHOWN_MAX: Duration = Duration::from_mins(1);
+const METRIC_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// Metrics that a fresh cluster does not export, because they need a restore, a daily scrub, a
 /// backup or an audit sink.
-const LATER: [&str; 6] = [
+const INITIALLY_ABSENT: [&str; 6] = [
     "strongroom_audit_sink_lag_leaves",
     "strongroom_backup_interval_seconds",
     "strongroom_backup_last_verified_timestamp_seconds",
@@ -23,16 +23,16 @@ const LATER: [&str; 6] = [
 ];
 
 /// A metric's type, label names and help text.
-type About = (String, BTreeSet<String>, String);
+type MetricDescription = (String, BTreeSet<String>, String);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_serves_what_the_manual_describes() {
-    let cluster = DevCluster::start(&Plan::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
-    shows(&cluster, leader, "strongroom_survives_nodes", Some(1)).await;
+    await_metric(&cluster, leader, "strongroom_survives_nodes", Some(1)).await;
 
     let manual = manual();
-    let mut seen = BTreeSet::from(LATER.map(str::to_owned));
+    let mut seen = BTreeSet::from(INITIALLY_ABSENT.map(str::to_owned));
     for node in 0..cluster.nodes.len() {
         let page = metrics(&cluster, node).await.expect("it is served");
         for (name, about) in served(&page) {
@@ -55,28 +55,29 @@ async fn a_node_serves_what_the_manual_describes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_shows_a_lost_node_and_its_return() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
     let lost = (leader + 1) % cluster.nodes.len();
     let up = format!("strongroom_member_up{{node=\"{}\"}}", cluster.nodes[lost].name);
-    shows(&cluster, leader, &up, Some(1)).await;
+    await_metric(&cluster, leader, &up, Some(1)).await;
     cluster.kill(lost);
-    shows(&cluster, leader, &up, Some(0)).await;
-    shows(&cluster, leader, "strongroom_survives_nodes", Some(0)).await;
+    await_metric(&cluster, leader, &up, Some(0)).await;
+    await_metric(&cluster, leader, "strongroom_survives_nodes", Some(0)).await;
     cluster.restart(lost).await;
-    shows(&cluster, leader, "strongroom_survives_nodes", Some(1)).await;
-    shows(&cluster, leader, &up, Some(1)).await;
+    await_metric(&cluster, leader, "strongroom_survives_nodes", Some(1)).await;
+    await_metric(&cluster, leader, &up, Some(1)).await;
 
     // A former leader must stop exporting the leader-only metrics, which would be stale.
-    cluster.lead(lost).await;
+    cluster.make_leader(lost).await;
     for gone in ["strongroom_survives_nodes", "strongroom_voters", &up] {
-        shows(&cluster, leader, gone, None).await;
-        shows(&cluster, lost, gone, Some(if gone == "strongroom_voters" { 3 } else { 1 })).await;
+        await_metric(&cluster, leader, gone, None).await;
+        await_metric(&cluster, lost, gone, Some(if gone == "strongroom_voters" { 3 } else { 1 }))
+            .await;
     }
 }
 
-async fn shows(cluster: &DevCluster, node: usize, name: &str, value: Option<u64>) {
-    let give_up = Instant::now() + SHOWN_MAX;
+async fn await_metric(cluster: &DevCluster, node: usize, name: &str, value: Option<u64>) {
+    let give_up = Instant::now() + METRIC_TIMEOUT;
     loop {
         let shown = metric(cluster, node, name).await;
         if shown == value {
@@ -87,7 +88,7 @@ async fn shows(cluster: &DevCluster, node: usize, name: &str, value: Option<u64>
     }
 }
 
-fn manual() -> BTreeMap<String, About> {
+fn manual() -> BTreeMap<String, MetricDescription> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/metrics.md");
     let text = std::fs::read_to_string(path).expect("the manual is part of the checkout");
     let (_, tables) = text.split_once("\n## All metrics\n").expect("it lists all metrics");
@@ -101,8 +102,8 @@ fn manual() -> BTreeMap<String, About> {
     rows.collect()
 }
 
-fn served(page: &str) -> BTreeMap<String, About> {
-    let mut served = BTreeMap::<String, About>::new();
+fn served(page: &str) -> BTreeMap<String, MetricDescription> {
+    let mut served = BTreeMap::<String, MetricDescription>::new();
     let mut name = "";
     for line in page.lines() {
         if let Some((of, text)) = line.strip_prefix("# HELP ").and_then(|line| line.split_once(' '))

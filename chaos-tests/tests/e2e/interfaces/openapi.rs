@@ -4,11 +4,11 @@
 
 use std::os::unix::fs::symlink;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::isolated::enter;
-use chaos_tests::joining_node::said;
+use chaos_tests::joining_node::output_text;
 use chaos_tests::requirements::tool;
-use chaos_tests::tours::{Tour, address, document};
+use chaos_tests::tours::{ToolWorkspace, address, document};
 use client::{Repeat, Request};
 use serde_json::Value;
 use wire::{Code, CreateToken, Time, TokenRole};
@@ -17,10 +17,11 @@ use crate::e2e::operations::join::{approve, join_token};
 use crate::e2e::support::{figure, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_generated_python_client_makes_the_tour() {
+async fn a_generated_python_client_works() {
     let python = tool("STRONGROOM_PYTHON");
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
-    let tour = Tour::of(&cluster, "python").await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let tour = ToolWorkspace::new(&cluster, "python").await;
     let generate = ["-m", "openapi_python_client", "generate", "--path", "openapi.json"];
     let into = ["--meta", "none", "--output-path", "strongroom_client"];
     // Fail on generator warnings, which mean that part of the document was skipped.
@@ -31,11 +32,12 @@ async fn a_generated_python_client_makes_the_tour() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn generated_clients_for_typescript_and_go_make_the_tour() {
+async fn generated_typescript_and_go_clients_work() {
     let (modules, generator) = (tool("TOURS_TYPESCRIPT"), tool("TOURS_GENERATOR"));
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
 
-    let tour = Tour::of(&cluster, "typescript").await;
+    let tour = ToolWorkspace::new(&cluster, "typescript").await;
     symlink(&modules, tour.path().join("node_modules")).expect("a link");
     let program = |name: &str| modules.join(".bin").join(name);
     tour.run(program("openapi-typescript"), &["openapi.json", "-o", "strongroom.d.ts"]).await;
@@ -43,7 +45,7 @@ async fn generated_clients_for_typescript_and_go_make_the_tour() {
     tour.run("node", &["built/tour.js"]).await;
     figure("TypeScript client (openapi-typescript): tours made", 1);
 
-    let tour = Tour::of(&cluster, "go").await.with("GOTOOLCHAIN", "local");
+    let tour = ToolWorkspace::new(&cluster, "go").await.with_env("GOTOOLCHAIN", "local");
     let generator = generator.display().to_string();
     let generate = ["-jar", &generator, "generate", "-i", "openapi.json", "-g", "go"];
     // Go enum constants share one namespace, so prefix them with their type's name.
@@ -64,7 +66,7 @@ async fn schemathesis_finds_the_document_true() {
     if !enter(module_path!(), test, Time::now()) {
         return;
     }
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let (python, schemathesis) = (tools.join("python"), tools.join("schemathesis"));
     let quorum: Vec<_> = cluster.nodes.iter().map(|node| node.id.to_string()).collect();
 
@@ -72,10 +74,12 @@ async fn schemathesis_finds_the_document_true() {
     // throttling.
     cluster.lift_failure_limit(0).await;
     cluster.permit_export(&cluster.token).await;
-    let signed = with_signatures(&mut cluster).await;
+    let signed = run_signed_operations(&mut cluster).await;
     let spare = cluster.nodes.last().expect("it joined").id;
-    let walk = Tour::of(&cluster, "schemathesis").await.with("TOUR_DOCUMENT", "openapi.json");
-    let walk = walk.with("TOUR_SPARE_NODE", spare.to_string());
+    let walk = ToolWorkspace::new(&cluster, "schemathesis")
+        .await
+        .with_env("TOUR_DOCUMENT", "openapi.json");
+    let walk = walk.with_env("TOUR_SPARE_NODE", spare.to_string());
     let told = walk.run(&python, &["walk.py"]).await;
     let (_, walked) = told.trim().rsplit_once("= ").expect("it ends with their number");
     let walked: usize = walked.parse().expect("a number");
@@ -85,10 +89,12 @@ async fn schemathesis_finds_the_document_true() {
     cluster.permit_export(&own).await;
     let tokens = cluster.client().all_tokens().await.expect("the tokens");
     let ids: Vec<_> = tokens.iter().map(|token| &*token.id).collect();
-    let judge = Tour::of(&cluster, "schemathesis").await.with("TOUR_OWN_TOKENS", ids.join(","));
+    let judge = ToolWorkspace::new(&cluster, "schemathesis")
+        .await
+        .with_env("TOUR_OWN_TOKENS", ids.join(","));
     let bindings: Vec<_> = tokens.iter().flat_map(|it| &it.bindings).map(|it| &*it.id).collect();
-    let judge = judge.with("TOUR_OWN_BINDINGS", bindings.join(","));
-    let judge = judge.with("TOUR_QUORUM", quorum.join(","));
+    let judge = judge.with_env("TOUR_OWN_BINDINGS", bindings.join(","));
+    let judge = judge.with_env("TOUR_QUORUM", quorum.join(","));
     let (address, ca) = (address(&cluster), cluster.ca.display().to_string());
     let (header, examples) = (format!("Authorization: Bearer {own}"), size("TOURS_EXAMPLES", 5));
     let run = ["--config-file", "judge.toml", "--no-color", "run", "openapi.json"];
@@ -107,15 +113,15 @@ async fn schemathesis_finds_the_document_true() {
 
 /// Uses the CLI to exercise the API operations that need operator signatures, and returns their
 /// number. This adds a fourth node.
-async fn with_signatures(cluster: &mut DevCluster) -> usize {
+async fn run_signed_operations(cluster: &mut DevCluster) -> usize {
     let key = cluster.operator_key.display().to_string();
-    let newcomer = cluster.newcomer("n4").await;
+    let newcomer = cluster.start_joining_node("n4").await;
     let token = join_token(cluster, &["--name", "n4"]).await;
     let (joined, ()) = tokio::join!(newcomer.join(cluster, &token), approve(cluster, "n4"));
-    assert!(joined.status.success(), "{}", said(&joined));
+    assert!(joined.status.success(), "{}", output_text(&joined));
     let members = cluster.status().await.nodes;
     let id = members.iter().find(|node| node.name == "n4").expect("it joined").id;
-    newcomer.becomes(cluster, id);
+    newcomer.add_to_cluster(cluster, id);
 
     // `--auto-approve` exercises the `grant_joins` operation.
     join_token(cluster, &["--name", "n5", "--auto-approve", "--operator-key", &key]).await;
@@ -154,8 +160,8 @@ async fn with_signatures(cluster: &mut DevCluster) -> usize {
 }
 
 async fn operator(cluster: &DevCluster, arguments: &[&str]) -> String {
-    let output = cluster.operator(arguments).await;
-    assert!(output.status.success(), "{arguments:?}: {}", said(&output));
+    let output = cluster.run_cli(arguments).await;
+    assert!(output.status.success(), "{arguments:?}: {}", output_text(&output));
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
@@ -166,7 +172,8 @@ async fn token(cluster: &DevCluster, roles: &[TokenRole]) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_example_of_the_document_is_refused_for_its_form() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     cluster.permit_export(&cluster.token).await;
     let (client, examples) = (cluster.direct(0), examples(&document(&cluster).await));
     figure("examples asked", examples.len());

@@ -3,20 +3,20 @@
 use std::path::Path;
 use std::process::Command;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
-use chaos_tests::joining_node::said;
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
+use chaos_tests::joining_node::output_text;
 use chaos_tests::requirements::tool;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_python_client_passes_its_tests() {
     let python = tool("STRONGROOM_CLIENT_PYTHON");
-    let cluster = DevCluster::start(&Plan::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let mut tests = Command::new(python);
     tests.args(["-B", "-m", "pytest", "-p", "no:cacheprovider", "-rs"]);
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/python"));
     tests.env("STRONGROOM_DEV", cluster.folder().join("data")).env("STRONGROOM_BIN", binary());
     let output = tests.output().expect("it runs");
-    let said = said(&output);
+    let said = output_text(&output);
     println!("{said}");
     assert!(output.status.success(), "pytest ended with {}", output.status);
     assert!(said.contains(" passed") && !said.contains(" skipped"), "a test was left out");

@@ -1,20 +1,21 @@
 //! Tests the CLI's `reencrypt`, `data-key` and `token` commands against a real cluster.
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
-use chaos_tests::joining_node::{run, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::joining_node::{output_text, run};
 use serde_json::Value;
 use wire::{CreateKey, CreateToken, Decrypt, Encrypt, Span, TokenRole};
 
 /// Runs a `strongroom` command that must succeed, and parses its JSON output.
-async fn answer(cluster: &DevCluster, arguments: &[&str]) -> Value {
-    let output = cluster.operator(&[&["-o", "json"], arguments].concat()).await;
-    assert!(output.status.success(), "{arguments:?}: {}", said(&output));
+async fn run_json(cluster: &DevCluster, arguments: &[&str]) -> Value {
+    let output = cluster.run_cli(&[&["-o", "json"], arguments].concat()).await;
+    assert!(output.status.success(), "{arguments:?}: {}", output_text(&output));
     serde_json::from_slice(&output.stdout).unwrap_or_default()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let client = cluster.client();
     for name in ["old", "new"] {
         let key = CreateKey { name: name.into(), ..CreateKey::default() };
@@ -36,12 +37,12 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
     let file = file.to_str().expect("a path of the test");
 
     let base = ["reencrypt", "--key", "old", "--aad", "row"];
-    let moved = answer(&cluster, &[&base[..], &[file]].concat()).await;
+    let moved = run_json(&cluster, &[&base[..], &[file]].concat()).await;
     assert_eq!(moved["results"].as_array().map(Vec::len), Some(3));
     assert!(moved["results"].as_array().into_iter().flatten().all(|one| one["version"] == 2));
 
     let options = ["--to-key", "new", "--to-aad", "", file];
-    let output = cluster.operator(&[&base[..], &options].concat()).await;
+    let output = cluster.run_cli(&[&base[..], &options].concat()).await;
     let printed = String::from_utf8(output.stdout).expect("text");
     for (number, line) in (0_u8..).zip(printed.lines()) {
         let ciphertext = wire::Bytes64::parse(line).expect("base64");
@@ -52,11 +53,12 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
     assert_eq!(printed.lines().count(), 3);
 
     // If a ciphertext fails to decrypt, stdout stays empty and the error names the input line.
-    let other = cluster.operator(&["reencrypt", "--key", "old", "--aad", "other", file]).await;
-    assert_eq!((other.status.code(), other.stdout.len()), (Some(2), 0), "{}", said(&other));
-    assert!(said(&other).contains("line 3, 4, 5"), "{}", said(&other));
+    let other = cluster.run_cli(&["reencrypt", "--key", "old", "--aad", "other", file]).await;
+    assert_eq!((other.status.code(), other.stdout.len()), (Some(2), 0), "{}", output_text(&other));
+    assert!(output_text(&other).contains("line 3, 4, 5"), "{}", output_text(&other));
 
-    let made = answer(&cluster, &["data-key", "--key", "new", "--bits", "128", "--aad", "x"]).await;
+    let made =
+        run_json(&cluster, &["data-key", "--key", "new", "--bits", "128", "--aad", "x"]).await;
     let bytes =
         |field: &str| wire::Bytes64::parse(made[field].as_str().expect("text")).expect("base64").0;
     let item = Decrypt {
@@ -67,14 +69,15 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
     let opened = client.decrypt("new", &item).await.expect("decrypted").plaintext;
     opened.expose(|plaintext| assert_eq!(plaintext, bytes("plaintext")));
     assert_eq!(bytes("plaintext").len(), 16);
-    let wrapped = answer(&cluster, &["data-key", "--key", "new", "--wrapped-only"]).await;
+    let wrapped = run_json(&cluster, &["data-key", "--key", "new", "--wrapped-only"]).await;
     assert!(wrapped["ciphertext"].is_string() && wrapped["plaintext"].is_null());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_are_revoked_by_name_and_by_themselves() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
-    let says = async |arguments: &[&str]| said(&cluster.operator(arguments).await);
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
+    let says = async |arguments: &[&str]| output_text(&cluster.run_cli(arguments).await);
 
     let endless = says(&["token", "create", "ci"]).await;
     assert!(endless.contains("--no-expiry") && endless.contains("--no-role"), "{endless}");
@@ -84,14 +87,15 @@ async fn tokens_are_revoked_by_name_and_by_themselves() {
     assert!(listed.contains("the bootstrap token has every role"), "{listed}");
     assert!(listed.contains("these tokens never expire: \"ci\", \"ci\""), "{listed}");
 
-    let both = cluster.operator(&["token", "revoke", "ci"]).await;
-    assert_eq!(both.status.code(), Some(1), "two have this name: {}", said(&both));
-    let id =
-        said(&both).lines().find_map(|line| Some(line.trim().split_once(" of ")?.0.to_owned()));
+    let both = cluster.run_cli(&["token", "revoke", "ci"]).await;
+    assert_eq!(both.status.code(), Some(1), "two have this name: {}", output_text(&both));
+    let id = output_text(&both)
+        .lines()
+        .find_map(|line| Some(line.trim().split_once(" of ")?.0.to_owned()));
     says(&["token", "revoke", &id.expect("both are listed")]).await;
     assert!(says(&["token", "revoke", "ci"]).await.contains("revoked"));
-    let nobody = cluster.operator(&["token", "revoke", "ci"]).await;
-    assert_eq!(nobody.status.code(), Some(2), "{}", said(&nobody));
+    let nobody = cluster.run_cli(&["token", "revoke", "ci"]).await;
+    assert_eq!(nobody.status.code(), Some(2), "{}", output_text(&nobody));
 
     // Even an unprivileged token can revoke itself, but it cannot revoke another token.
     let client = cluster.client();
@@ -100,13 +104,13 @@ async fn tokens_are_revoked_by_name_and_by_themselves() {
         let new = CreateToken { name: "leaving".into(), ttl, roles, ..CreateToken::default() };
         let made = client.create_token(&new).await.expect("made");
         let other = client.create_token(&new).await.expect("made");
-        let mut leave = cluster.operator_command(&["token", "revoke", "--self"]);
+        let mut leave = cluster.cli_command(&["token", "revoke", "--self"]);
         let bearer = format!("Bearer {}", made.token);
         let own = client.with_header("Authorization", &bearer).expect("a header");
         let refused = own.revoke_token(&other.id).await.expect_err("it is of somebody else");
         assert_eq!(refused.code(), Some(wire::Code::Forbidden));
         let left = run(leave.env("STRONGROOM_TOKEN", &made.token)).await;
-        assert!(left.status.success(), "{}", said(&left));
+        assert!(left.status.success(), "{}", output_text(&left));
         let gone = own.revoke_token(&made.id).await.expect_err("it is revoked");
         assert_eq!(gone.code(), Some(wire::Code::Unauthenticated));
     }

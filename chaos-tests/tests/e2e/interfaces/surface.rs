@@ -10,10 +10,10 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use chaos_tests::dev_cluster::released::{Release, Start};
-use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
-use chaos_tests::joining_node::said;
-use chaos_tests::surface::{self, List};
+use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
+use chaos_tests::joining_node::output_text;
+use chaos_tests::surface::{self, SurfaceList};
 use client::Request;
 use serde_json::Value;
 use wire::{Bytes64, Code, CreateKey, Encrypt};
@@ -24,24 +24,24 @@ fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/surface")
 }
 
-fn list(name: &str) -> List {
+fn list(name: &str) -> SurfaceList {
     surface::parse(&fs::read_to_string(folder().join(name)).unwrap_or_default())
 }
 
 /// A binary's public interface (routes, commands, metrics and so on), keyed by the name of the list
 /// file.
-type Surface = BTreeMap<&'static str, List>;
+type Surface = BTreeMap<&'static str, SurfaceList>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_released_is_gone() {
     // Bootstrap a new cluster, because some metric labels appear only on a node's first start.
-    let cluster = DevCluster::bootstrap(&Plan::default()).await;
-    let mut current = shown(&cluster, &binary()).await;
+    let cluster = DevCluster::bootstrap(&ClusterOptions::default()).await;
+    let mut current = extract_surface(&cluster, &binary()).await;
     let values = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/strongroom/values.yaml");
     let values = fs::read_to_string(values).expect("the chart is part of the checkout");
     current.insert("helm-values.txt", surface::yaml_keys(&values));
     current.insert("problems.txt", problems());
-    current.insert("words.txt", words());
+    current.insert("words.txt", enum_values());
 
     let mut missed = Vec::new();
     let mut lines = 0;
@@ -53,7 +53,9 @@ async fn nothing_released_is_gone() {
         assert!(!released.is_empty(), "{name} is empty");
         lines += released.values().map(|lines| lines.len() + 1).sum::<usize>();
         missed.extend(
-            surface::missed(&released, current).into_iter().map(|it| format!("{name}: {it}")),
+            surface::breaking_changes(&released, current)
+                .into_iter()
+                .map(|it| format!("{name}: {it}")),
         );
     }
     missed
@@ -64,12 +66,12 @@ async fn nothing_released_is_gone() {
 }
 
 /// Adds new entries from `current` to the list file `name`, keeping its header comment.
-fn extend(name: &str, current: &List) {
+fn extend(name: &str, current: &SurfaceList) {
     let path = folder().join(name);
     let text = fs::read_to_string(&path).unwrap_or_default();
     let remarks = text.lines().take_while(|line| line.starts_with('#'));
     let remarks: String = remarks.flat_map(|line| [line, "\n"]).collect();
-    let all = surface::joined(&list(name), current);
+    let all = surface::merge(&list(name), current);
     fs::write(path, remarks + &surface::print(&all)).expect("written");
 }
 
@@ -77,16 +79,16 @@ fn extend(name: &str, current: &List) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_lists_hold_all_that_was_released() {
     let program = Release::NEWEST.program();
-    let cluster = DevCluster::start_of(&Start::of(&program)).await;
-    for (name, shown) in shown(&cluster, &program).await {
-        let lacks = surface::missed(&shown, &list(name)).join("\n  ");
+    let cluster = DevCluster::start_release(&ReleaseOptions::new(&program)).await;
+    for (name, shown) in extract_surface(&cluster, &program).await {
+        let lacks = surface::breaking_changes(&shown, &list(name)).join("\n  ");
         assert!(lacks.is_empty(), "{name} does not hold what was released:\n  {lacks}");
     }
     let wrong = [exit_codes(&cluster, &program), configuration(&program)].concat();
     assert!(wrong.is_empty(), "the released program does otherwise:\n  {}", wrong.join("\n  "));
 }
 
-async fn shown(cluster: &DevCluster, program: &Path) -> Surface {
+async fn extract_surface(cluster: &DevCluster, program: &Path) -> Surface {
     let request = Request::get("/v1/openapi.json");
     let document = cluster.client().call::<Value>(request).await.expect("it answers").value;
     let (routes, schemas) = surface::http(&document);
@@ -101,7 +103,7 @@ async fn shown(cluster: &DevCluster, program: &Path) -> Surface {
 
 /// Returns the metrics that the nodes export after some normal requests. Metrics that appear only
 /// after a failure count as present if the binary contains their name.
-async fn metrics(cluster: &DevCluster, program: &Path) -> List {
+async fn metrics(cluster: &DevCluster, program: &Path) -> SurfaceList {
     let leader = cluster.leader().await;
     let follower = cluster.direct((leader + 1) % cluster.nodes.len());
     let key = CreateKey { name: "measured".into(), ..CreateKey::default() };
@@ -111,7 +113,7 @@ async fn metrics(cluster: &DevCluster, program: &Path) -> List {
     follower.encrypt("measured", &item).await.expect("it is forwarded");
     cluster.client().snapshot().await.expect("a snapshot");
 
-    let mut shown = List::new();
+    let mut shown = SurfaceList::new();
     for node in 0..cluster.nodes.len() {
         let text = support::metrics(cluster, node).await.expect("it answers");
         surface::metrics(&text, &mut shown);
@@ -127,17 +129,17 @@ async fn metrics(cluster: &DevCluster, program: &Path) -> List {
 }
 
 /// Lists every API error code with its HTTP status.
-fn problems() -> List {
+fn problems() -> SurfaceList {
     let line =
         |code: &Code| (code.as_str().to_owned(), [format!("status {}", code.status())].into());
     Code::ALL.iter().map(line).collect()
 }
 
 /// Lists the values of every enum in API requests and responses.
-fn words() -> List {
+fn enum_values() -> SurfaceList {
     macro_rules! all {
         ($($of:ident)*) => {
-            List::from([$((
+            SurfaceList::from([$((
                 stringify!($of).to_owned(),
                 wire::$of::ALL.iter().map(|word| format!("word {word}")).collect(),
             )),*])
@@ -178,7 +180,7 @@ fn exit_codes(cluster: &DevCluster, program: &Path) -> Vec<String> {
                 let ended = output.status;
                 wrong.push(format!(
                     "`{command}` ends with {ended}, not {expected}: {}",
-                    said(&output)
+                    output_text(&output)
                 ));
             }
         }
@@ -199,7 +201,7 @@ fn configuration(program: &Path) -> Vec<String> {
         let output = health.args(["health", "--config"]).arg(&file).output().expect("it runs");
         // An error about `admin.sock` means that the configuration parsed and the command went on
         // to contact the server.
-        let said = said(&output);
+        let said = output_text(&output);
         if said.contains("admin.sock") { Ok(()) } else { Err(said) }
     };
     let text = fs::read_to_string(folder().join("configuration.txt")).expect("it is there");
@@ -208,13 +210,13 @@ fn configuration(program: &Path) -> Vec<String> {
     let mut base = BTreeMap::new();
     for section in ["[node]", "[api]", "[peers]", "[admin]", "[hsm]"] {
         let group = groups.iter().find(|(name, _)| name == section).expect("it is required");
-        base.insert(section, whole(group, None));
+        base.insert(section, render_section(group, None));
     }
     let mut wrong = Vec::new();
     for group in &groups {
         for line in &group.1 {
             let mut sections = base.clone();
-            sections.insert(&group.0, whole(group, Some(line)));
+            sections.insert(&group.0, render_section(group, Some(line)));
             if let Err(why) = read(&sections) {
                 wrong.push(format!("{} {line}: {}", group.0, why.trim()));
             }
@@ -242,7 +244,7 @@ fn groups(text: &str, scratch: &str) -> Vec<(String, Vec<String>)> {
 }
 
 /// Renders a TOML section with the first value of each key, overridden by the line `tried`.
-fn whole((section, lines): &(String, Vec<String>), tried: Option<&String>) -> String {
+fn render_section((section, lines): &(String, Vec<String>), tried: Option<&String>) -> String {
     let key = |line: &str| line.split(" = ").next().unwrap_or_default().to_owned();
     let mut values: BTreeMap<String, &String> = BTreeMap::new();
     for line in lines {

@@ -5,45 +5,45 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use chaos_tests::quirks::Quirks;
 use client::{Client, Error};
 use cryptoki::types::AuthPin;
 use tokio::time::{Instant, sleep};
 use wire::{Code, CreateKey, Encrypt, HsmState, Role};
 
-use crate::e2e::security::kek_extraction::{ask_token, log_in};
+use crate::e2e::security::kek_extraction::{log_in, run_with_token};
 use crate::e2e::support::audit::eventually;
 use crate::e2e::support::{figure, metric, size, test_path};
 
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The documented limit for another node to take over after the leader's HSM fails.
-const ELSEWHERE_MAX: Duration = Duration::from_secs(5);
-const HEALED_MAX: Duration = Duration::from_secs(10);
+const FAILOVER_LIMIT: Duration = Duration::from_secs(5);
+const RECOVERY_LIMIT: Duration = Duration::from_secs(10);
 /// The timeout for steps that have no documented time limit.
-const PATIENCE: Duration = Duration::from_secs(40);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slots_fail_and_heal() {
-    let mut story = Story::begin().await;
+    let mut scenario = HsmScenario::begin().await;
     for round in 0..size("CHAOS_ROUNDS", 1) {
         println!("round {round}");
-        story.the_leaders_token_goes_away().await;
-        story.all_tokens_go_away().await;
-        story.the_device_is_slow().await;
-        story.calls_never_come_back().await;
-        story.sessions_are_closed_and_run_out().await;
-        story.the_pin_is_rotated().await;
+        scenario.the_leaders_token_goes_away().await;
+        scenario.all_tokens_go_away().await;
+        scenario.the_device_is_slow().await;
+        scenario.calls_never_come_back().await;
+        scenario.sessions_are_closed_and_run_out().await;
+        scenario.the_pin_is_rotated().await;
     }
-    for (what, mut times) in std::mem::take(&mut story.times) {
+    for (what, mut times) in std::mem::take(&mut scenario.times) {
         times.sort_unstable();
         let (middle, most) = (times[times.len() / 2], times[times.len() - 1]);
         figure(what, format!("median {middle} ms, most {most} ms, of {}", times.len()));
     }
-    figure("keys made and used in the slots meanwhile", story.keys);
+    figure("keys made and used in the slots meanwhile", scenario.keys);
 }
 
-struct Story {
+struct HsmScenario {
     cluster: DevCluster,
     client: Client,
     quirks: Vec<Quirks>,
@@ -52,10 +52,10 @@ struct Story {
     times: std::collections::BTreeMap<&'static str, Vec<u128>>,
 }
 
-impl Story {
+impl HsmScenario {
     /// Starts a cluster with a fault-injecting PKCS#11 shim in front of each node's HSM.
     async fn begin() -> Self {
-        let plan = Plan { hsm: Hsm::SoftHsm, ..Plan::default() };
+        let plan = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
         let mut cluster = DevCluster::start(&plan).await;
         let quirks = cluster.nodes.iter().map(|node| Quirks::install(&node.config)).collect();
         for node in 0..cluster.nodes.len() {
@@ -63,14 +63,14 @@ impl Story {
             cluster.restart(node).await;
         }
         let client = cluster.client().with_deadline(Duration::from_secs(8));
-        let mut story = Self { cluster, client, quirks, keys: 0, closed: 0, times: [].into() };
-        story.until_used().await;
-        story
+        let mut scenario = Self { cluster, client, quirks, keys: 0, closed: 0, times: [].into() };
+        scenario.until_used().await;
+        scenario
     }
 
     /// Opens the connections between all nodes, as in a busy cluster. A node whose HSM has failed
     /// cannot open new ones, because its TLS key is in the HSM.
-    async fn be_in_use(&self) {
+    async fn open_peer_connections(&self) {
         for node in self.cluster.alive() {
             let status = self.cluster.direct(node).cluster().await.expect("it answers");
             assert!(status.nodes.iter().all(|node| node.role.is_some()), "{status:?}");
@@ -78,37 +78,37 @@ impl Story {
     }
 
     async fn the_leaders_token_goes_away(&mut self) {
-        self.be_in_use().await;
+        self.open_peer_connections().await;
         let leader = self.cluster.leader().await;
         let start = Instant::now();
-        self.put_away(leader);
+        self.remove_token(leader);
         self.until_another_serves(leader).await;
-        let took = self.took("token away on the leader, until another serves", start);
-        assert!(took <= ELSEWHERE_MAX, "{took:?}");
+        let took = self.record_time("token away on the leader, until another serves", start);
+        assert!(took <= FAILOVER_LIMIT, "{took:?}");
         let status = self.cluster.status().await;
         let seen = status.nodes.iter().find(|node| node.id == self.cluster.nodes[leader].id);
         let hsm = seen.and_then(|node| node.hsm.as_ref()).expect("it says how its slot is");
         assert!(hsm.state == HsmState::Unhealthy && hsm.reason.is_some(), "{hsm:?}");
 
         let start = Instant::now();
-        self.put_back(leader);
+        self.restore_token(leader);
         self.until_healthy(leader).await;
-        let took = self.took("token put back, until its slot is healthy", start);
-        assert!(took <= HEALED_MAX, "{took:?}");
-        self.cluster.lead(leader).await;
+        let took = self.record_time("token put back, until its slot is healthy", start);
+        assert!(took <= RECOVERY_LIMIT, "{took:?}");
+        self.cluster.make_leader(leader).await;
         self.until_used().await;
     }
 
     async fn all_tokens_go_away(&mut self) {
-        self.be_in_use().await;
+        self.open_peer_connections().await;
         let (kept, spare) = (self.make_key().await.expect("made"), self.make_key().await);
         let spare = spare.expect("made");
         let start = Instant::now();
         for node in self.cluster.alive() {
-            self.put_away(node);
+            self.remove_token(node);
         }
         let caretaker = self.until_role(Role::Caretaker).await;
-        self.took("all tokens away, until a caretaker leads", start);
+        self.record_time("all tokens away, until a caretaker leads", start);
 
         self.client.key(&kept).await.expect("a caretaker answers reads");
         self.client.disable_key(&spare).await.expect("a caretaker revokes");
@@ -124,10 +124,10 @@ impl Story {
 
         let start = Instant::now();
         for node in self.cluster.alive() {
-            self.put_back(node);
+            self.restore_token(node);
         }
         self.until_used().await;
-        self.took("all tokens put back, until keys can be used", start);
+        self.record_time("all tokens put back, until keys can be used", start);
         self.use_key(&kept).await.expect("it was not disabled");
         let refused = self.use_key(&spare).await.expect_err("it was disabled");
         assert_eq!(refused.code(), Some(Code::WrongState), "{refused}");
@@ -142,7 +142,7 @@ impl Story {
         for _ in 0..3 {
             let start = Instant::now();
             self.make_and_use().await.expect("slow is not broken");
-            self.took("a key made and used, at 200 ms a call", start);
+            self.record_time("a key made and used, at 200 ms a call", start);
         }
         assert_eq!(self.cluster.leader().await, leader, "slow is no reason to hand over");
         self.quirks[leader].set("");
@@ -161,12 +161,12 @@ impl Story {
         let start = Instant::now();
         self.quirks[leader].set("hang=1000000");
         self.until_another_serves(leader).await;
-        self.took("every call of the leader's device hangs, until another serves", start);
+        self.record_time("every call of the leader's device hangs, until another serves", start);
         let start = Instant::now();
         self.quirks[leader].set("");
         self.until_healthy(leader).await;
-        let took = self.took("the calls come back, until the slot is healthy", start);
-        assert!(took <= HEALED_MAX, "{took:?}");
+        let took = self.record_time("the calls come back, until the slot is healthy", start);
+        assert!(took <= RECOVERY_LIMIT, "{took:?}");
     }
 
     async fn sessions_are_closed_and_run_out(&mut self) {
@@ -188,7 +188,7 @@ impl Story {
         let fresh = hsm.pin_file.with_extension("new");
         let number = getrandom::u64().expect("randomness");
         fs::write(&fresh, format!("{number:016x}")).expect("written");
-        ask_token(&hsm, &test_path(module_path!(), "change_the_pin"), &[("NEW_PIN", &fresh)]);
+        run_with_token(&hsm, &test_path(module_path!(), "change_the_pin"), &[("NEW_PIN", &fresh)]);
         fs::rename(fresh, &hsm.pin_file).expect("the operator changes the file as well");
         let before = self.quirks[leader].logins().len();
 
@@ -198,14 +198,14 @@ impl Story {
         self.until_state(leader, HsmState::Unhealthy).await;
         self.quirks[leader].set("");
         self.until_healthy(leader).await;
-        self.took("a fault after the PIN was rotated, until the slot is healthy", start);
+        self.record_time("a fault after the PIN was rotated, until the slot is healthy", start);
         let logins = self.quirks[leader].logins().split_off(before);
         let refused = logins.iter().filter(|login| **login != "login 0").count();
         assert!(refused <= 1, "the old PIN is tried once at most: {logins:?}");
         self.until_used().await;
     }
 
-    fn took(&mut self, what: &'static str, since: Instant) -> Duration {
+    fn record_time(&mut self, what: &'static str, since: Instant) -> Duration {
         let took = since.elapsed();
         println!("{what}: {took:?}");
         self.times.entry(what).or_default().push(took.as_millis());
@@ -216,12 +216,12 @@ impl Story {
         self.cluster.nodes[node].hsm.as_ref().expect("a software HSM").tokens_dir.clone()
     }
 
-    fn put_away(&self, node: usize) {
+    fn remove_token(&self, node: usize) {
         let tokens = self.tokens(node);
         fs::rename(&tokens, away(&tokens)).expect("it is there");
     }
 
-    fn put_back(&self, node: usize) {
+    fn restore_token(&self, node: usize) {
         let tokens = self.tokens(node);
         fs::rename(away(&tokens), &tokens).expect("it was put away");
     }
@@ -250,10 +250,10 @@ impl Story {
     }
 
     async fn until_used(&mut self) {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + WAIT_TIMEOUT;
         while let Err(error) = self.make_and_use().await {
             assert!(Instant::now() < give_up, "no key can be used: {error}");
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -270,16 +270,16 @@ impl Story {
 
     async fn until_state(&self, node: usize, state: HsmState) {
         let asked = self.cluster.direct(node).with_deadline(Duration::from_secs(1));
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + WAIT_TIMEOUT;
         while asked.health().await.is_ok_and(|health| health.hsm.state != state) {
             let name = &self.cluster.nodes[node].name;
             assert!(Instant::now() < give_up, "the slot of {name} is not {state:?}");
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
     async fn until_role(&self, role: Role) -> usize {
-        let give_up = Instant::now() + PATIENCE;
+        let give_up = Instant::now() + WAIT_TIMEOUT;
         loop {
             for node in self.cluster.alive() {
                 let asked = self.cluster.direct(node).with_deadline(Duration::from_secs(1));
@@ -288,7 +288,7 @@ impl Story {
                 }
             }
             assert!(Instant::now() < give_up, "nobody is {role:?}");
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use tokio::task::JoinSet;
@@ -14,19 +14,19 @@ use wire::{
     ClusterStatus, CreateKey, Decrypt, Encrypt, KekState, OutgoingEpoch, Patch, SettingsPatch,
 };
 
-use crate::e2e::support::{clients, figure, judge, lost, size};
+use crate::e2e::support::{check_history, clients, count_lost, figure, size};
 
-const POLL: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// With 100,000 keys at the default rate a rotation takes two minutes.
-const ROTATION_MAX: Duration = Duration::from_mins(15);
+const ROTATION_TIMEOUT: Duration = Duration::from_mins(15);
 /// The number of keys that clients use during the KEK rotation.
-const USED: usize = 20;
+const ACTIVE_KEYS: usize = 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rotation_under_load_fails_no_request() {
     let keys = size("CHAOS_KEYS", 400);
     let rotations = size("CHAOS_ROTATIONS", 1);
-    let cluster = DevCluster::start(&Plan::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     create(&cluster, keys).await;
     // Slow down rewrapping, or a small run would finish before it could be measured. A rate of 0
     // keeps the server's default.
@@ -34,12 +34,12 @@ async fn a_rotation_under_load_fails_no_request() {
     if rate > 0 {
         set_rate(&cluster, rate).await;
     }
-    let uses = Uses::start(&cluster, clients(8));
+    let uses = CryptoLoad::start(&cluster, clients(8));
     // How long to measure baseline throughput. It must be long enough to exclude warm-up effects.
     let quiet_for = Duration::from_secs(size("CHAOS_QUIET_SECONDS", 2) as u64);
     sleep(quiet_for / 2).await;
 
-    let (mut quiet, mut busy) = (uses.during(sleep(quiet_for)).await, Pace::default());
+    let (mut quiet, mut busy) = (uses.during(sleep(quiet_for)).await, Throughput::default());
     for rotation in 1..=rotations {
         busy.add(uses.during(rotate(&cluster)).await);
         println!("rotation {rotation} of {rotations} after {:.0} s of them", busy.seconds);
@@ -64,7 +64,7 @@ async fn a_rotation_under_load_fails_no_request() {
 
 /// The phase of a KEK rotation in which the leader is killed.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-enum Moment {
+enum RotationPhase {
     Distributing,
     Activating,
     Rewrapping,
@@ -72,12 +72,12 @@ enum Moment {
     Destroying,
 }
 
-const MOMENTS: [Moment; 5] = [
-    Moment::Distributing,
-    Moment::Activating,
-    Moment::Rewrapping,
-    Moment::Retiring,
-    Moment::Destroying,
+const PHASES: [RotationPhase; 5] = [
+    RotationPhase::Distributing,
+    RotationPhase::Activating,
+    RotationPhase::Rewrapping,
+    RotationPhase::Retiring,
+    RotationPhase::Destroying,
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -85,27 +85,27 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
     let seed = Random::seed();
     let mut random = Random::new(seed);
     let keys = size("CHAOS_KEYS", 100);
-    let rounds = size("CHAOS_ROUNDS", MOMENTS.len());
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let rounds = size("CHAOS_ROUNDS", PHASES.len());
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     create(&cluster, keys).await;
     // Slow down rewrapping, so that even a small rotation can be interrupted midway.
     set_rate(&cluster, size("CHAOS_REWRAP_RATE", 500)).await;
     let mut load = Load::changes(&cluster, clients(2), seed);
     let began = Instant::now();
 
-    let mut met = BTreeMap::<(Moment, &'static str), usize>::new();
+    let mut met = BTreeMap::<(RotationPhase, &'static str), usize>::new();
     for round in 0..rounds {
-        let moment = MOMENTS[round % MOMENTS.len()];
+        let moment = PHASES[round % PHASES.len()];
         let before = cluster.status().await.kek.epoch;
         let leader = cluster.leader().await;
-        let found = await_moment(&cluster, moment, before, &mut random).await;
+        let found = await_phase(&cluster, moment, before, &mut random).await;
         cluster.kill(leader);
         *met.entry((moment, found)).or_default() += 1;
         // The new leader resumes the rotation unprompted, and the killed node catches up after its
         // restart.
         let during = cluster.leader().await;
         cluster.restart(leader).await;
-        let status = settled(&cluster, before).await;
+        let status = await_rotation(&cluster, before).await;
         println!(
             "round {} of {rounds}: killed while {found}, node {during} went on, epoch {} after {} s",
             round + 1,
@@ -115,8 +115,8 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
     }
     load.stop().await;
     cluster.await_caught_up().await;
-    let status = settled(&cluster, 0).await;
-    let lost = lost(&cluster, &load, 0).await;
+    let status = await_rotation(&cluster, 0).await;
+    let lost = count_lost(&cluster, &load, 0).await;
     let lost_before = unusable(&cluster, keys).await;
     figure("keys", keys);
     figure("leaders killed in the middle of a rotation", rounds);
@@ -129,7 +129,7 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
         status.kek.total - status.kek.rewrapped,
     );
     figure("time", format!("{} s", began.elapsed().as_secs()));
-    judge("kek-rotation", seed, &load.recorder.history());
+    check_history("kek-rotation", seed, &load.recorder.history());
     assert_eq!(lost + lost_before, 0, "what was acknowledged must outlive the rotations");
     let digests: Vec<_> =
         status.nodes.iter().filter_map(|node| node.state_digest.as_ref()).collect();
@@ -140,21 +140,21 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
 
 /// Starts a KEK rotation, waits until it reaches the given phase, and returns a description of the
 /// observed state.
-async fn await_moment(
+async fn await_phase(
     cluster: &DevCluster,
-    moment: Moment,
+    moment: RotationPhase,
     before: u32,
     random: &mut Random,
 ) -> &'static str {
     let client = cluster.client();
     let asked = tokio::spawn(async move { client.rotate_kek().await.map(drop) });
-    if moment == Moment::Distributing {
+    if moment == RotationPhase::Distributing {
         // Generating, distributing and committing a KEK takes only tens of milliseconds, so use a
         // random delay instead of polling.
         sleep(Duration::from_millis(random.within(1..40))).await;
         return if asked.is_finished() { "distributed" } else { "being made" };
     }
-    let give_up = Instant::now() + ROTATION_MAX;
+    let give_up = Instant::now() + ROTATION_TIMEOUT;
     loop {
         let status = cluster.status().await;
         let last = status.kek.outgoing.iter().rfind(|one| one.epoch >= before);
@@ -162,30 +162,33 @@ async fn await_moment(
         let left = last.map_or(0, |one| one.versions);
         let total = status.kek.total.max(1);
         match moment {
-            Moment::Distributing => unreachable!("it was met already"),
-            Moment::Activating if active => return "just active",
-            Moment::Rewrapping if active && left > 0 && left * 3 <= total * 2 => {
+            RotationPhase::Distributing => unreachable!("it was met already"),
+            RotationPhase::Activating if active => return "just active",
+            RotationPhase::Rewrapping if active && left > 0 && left * 3 <= total * 2 => {
                 return "blobs are moved";
             }
-            Moment::Retiring if active && left * 10 <= total => {
+            RotationPhase::Retiring if active && left * 10 <= total => {
                 sleep(Duration::from_millis(random.within(0..100))).await;
                 return "the last blobs are moved";
             }
-            Moment::Destroying if active && left == 0 => {
+            RotationPhase::Destroying if active && left == 0 => {
                 let held = last.is_some_and(|one| !one.held_by.is_empty());
                 return if held { "slots destroy it" } else { "destroyed" };
             }
-            Moment::Activating | Moment::Rewrapping | Moment::Retiring | Moment::Destroying => {}
+            RotationPhase::Activating
+            | RotationPhase::Rewrapping
+            | RotationPhase::Retiring
+            | RotationPhase::Destroying => {}
         }
         assert!(Instant::now() < give_up, "no {moment:?}: {:?}", status.kek);
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Waits until a KEK epoch newer than `before` is active, all keys are rewrapped under it, and
 /// every running node's HSM has destroyed the older KEKs.
-pub(crate) async fn settled(cluster: &DevCluster, before: u32) -> ClusterStatus {
-    let give_up = Instant::now() + ROTATION_MAX;
+pub(crate) async fn await_rotation(cluster: &DevCluster, before: u32) -> ClusterStatus {
+    let give_up = Instant::now() + ROTATION_TIMEOUT;
     let mut last = None;
     loop {
         if let Ok(status) = cluster.client().cluster().await {
@@ -214,7 +217,7 @@ pub(crate) async fn settled(cluster: &DevCluster, before: u32) -> ClusterStatus 
 async fn rotate(cluster: &DevCluster) {
     let before = cluster.status().await.kek.epoch;
     cluster.client().rotate_kek().await.expect("a rotation begins");
-    settled(cluster, before).await;
+    await_rotation(cluster, before).await;
 }
 
 async fn set_rate(cluster: &DevCluster, rate: usize) {
@@ -229,7 +232,7 @@ fn name(number: usize) -> String {
 
 /// Creates `keys` keys concurrently.
 async fn create(cluster: &DevCluster, keys: usize) {
-    each(cluster, keys, |client, number| async move {
+    count_failures(cluster, keys, |client, number| async move {
         let body = CreateKey { name: name(number), ..CreateKey::default() };
         // Pin the client to one node, so that it sends no idempotency keys: a principal may use
         // only 10,000 a day.
@@ -242,13 +245,15 @@ async fn create(cluster: &DevCluster, keys: usize) {
 
 /// Returns how many of the keys fail an encrypt and decrypt round trip.
 async fn unusable(cluster: &DevCluster, keys: usize) -> usize {
-    each(cluster, keys, |client, number| async move { opens(&client, &name(number)).await.is_ok() })
-        .await
+    count_failures(cluster, keys, |client, number| async move {
+        round_trip(&client, &name(number)).await.is_ok()
+    })
+    .await
 }
 
 /// Runs `work` concurrently for each number in `0..count`, and returns how many calls returned
 /// `false`.
-async fn each<F, W>(cluster: &DevCluster, count: usize, work: F) -> usize
+async fn count_failures<F, W>(cluster: &DevCluster, count: usize, work: F) -> usize
 where
     F: Fn(client::Client, usize) -> W + Clone + Send + 'static,
     W: Future<Output = bool> + Send,
@@ -272,7 +277,7 @@ where
 }
 
 /// Encrypts and decrypts with the key, and checks the plaintext.
-async fn opens(client: &client::Client, key: &str) -> Result<(), String> {
+async fn round_trip(client: &client::Client, key: &str) -> Result<(), String> {
     let said = |error: client::Error| error.to_string();
     let item = Encrypt {
         plaintext: b"plain".to_vec().into(),
@@ -293,12 +298,12 @@ fn float(count: usize) -> f64 {
 }
 
 #[derive(Clone, Copy, Default)]
-struct Pace {
+struct Throughput {
     uses: usize,
     seconds: f64,
 }
 
-impl Pace {
+impl Throughput {
     fn add(&mut self, other: Self) {
         self.uses += other.uses;
         self.seconds += other.seconds;
@@ -311,13 +316,13 @@ impl Pace {
 
 /// Background clients that encrypt and decrypt in a loop, each against one node and without
 /// retries.
-struct Uses {
+struct CryptoLoad {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicUsize>,
     callers: JoinSet<Vec<String>>,
 }
 
-impl Uses {
+impl CryptoLoad {
     fn start(cluster: &DevCluster, callers: u32) -> Self {
         let (stop, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
         let mut running = JoinSet::new();
@@ -327,8 +332,8 @@ impl Uses {
             running.spawn(async move {
                 let (mut failed, mut key) = (Vec::new(), number);
                 while !stop.load(Ordering::Relaxed) {
-                    key = (key + 1) % USED;
-                    match opens(&client, &name(key)).await {
+                    key = (key + 1) % ACTIVE_KEYS;
+                    match round_trip(&client, &name(key)).await {
                         Ok(()) => drop(done.fetch_add(2, Ordering::Relaxed)),
                         Err(why) => failed.push(why),
                     }
@@ -339,11 +344,11 @@ impl Uses {
         Self { stop, done, callers: running }
     }
 
-    async fn during(&self, what: impl Future<Output = ()>) -> Pace {
+    async fn during(&self, what: impl Future<Output = ()>) -> Throughput {
         let (began, before) = (Instant::now(), self.done.load(Ordering::Relaxed));
         what.await;
         let uses = self.done.load(Ordering::Relaxed) - before;
-        Pace { uses, seconds: began.elapsed().as_secs_f64() }
+        Throughput { uses, seconds: began.elapsed().as_secs_f64() }
     }
 
     async fn stop(self) -> (usize, Vec<String>) {

@@ -1,8 +1,8 @@
 //! Tests keys of every algorithm through their whole lifecycle and in every state.
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use client::Client;
-use model_types::{Operation, Rule, State};
+use model_types::{Operation, State, StateRule};
 use serde_json::{Value, json};
 use wire::{Algorithm, Code, TokenRole};
 
@@ -17,8 +17,9 @@ async fn allow_all(client: &Client) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroyed() {
-    let cluster = DevCluster::start(&Plan { hsm: Hsm::SoftHsm, ..Plan::default() }).await;
-    let other = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() }).await;
+    let other = DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let (here, there) = (cluster.client(), other.client());
     let draft = post(&here, "/v1/keys", json!({"name": "x", "algorithm": "x-wing"})).await;
     assert_eq!(draft, Err(Code::InvalidArgument));
@@ -46,7 +47,7 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
     let has_moved =
         |it: &wire::ClusterStatus| it.kek.epoch > epoch && it.kek.rewrapped == it.kek.total;
     until_status(&cluster, "all is re-wrapped", std::time::Duration::from_mins(1), has_moved).await;
-    cluster.lead((cluster.leader().await + 1) % 3).await;
+    cluster.make_leader((cluster.leader().await + 1) % 3).await;
     assert_eq!(post(&here, "restore", early.clone()).await.unwrap()["name"], all[0].0);
     assert_eq!(post(&there, "restore", early).await, Err(Code::CryptographicFailure));
     let mut backups = Vec::new();
@@ -79,8 +80,9 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_use_in_every_state_is_answered_as_the_table_says() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+async fn every_operation_follows_the_key_state_table() {
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let (client, mut answers) = (cluster.client(), 0);
     allow_all(&client).await;
     for (algorithm, purpose) in kinds() {
@@ -114,9 +116,9 @@ async fn every_use_in_every_state_is_answered_as_the_table_says() {
                 post(&client, &format!("{name}/{step}"), body).await.unwrap()["state"].clone();
             let state: State = serde_json::from_value(state).unwrap();
             let expected = |operation, accepts| match state.rule(operation) {
-                Rule::Allowed => Ok(()),
-                Rule::IfAccepted if accepts => Ok(()),
-                Rule::IfAccepted | Rule::Refused => Err(Code::WrongState),
+                StateRule::Allowed => Ok(()),
+                StateRule::IfAccepted if accepts => Ok(()),
+                StateRule::IfAccepted | StateRule::Denied => Err(Code::WrongState),
             };
             let case = format!("{name} after {step}");
             assert_eq!(
@@ -124,7 +126,7 @@ async fn every_use_in_every_state_is_answered_as_the_table_says() {
                 expected(Operation::Protect, false),
                 "{case}"
             );
-            for accepts in [false, true].into_iter().filter(|_| protected.is_processed()) {
+            for accepts in [false, true].into_iter().filter(|_| protected.has_inverse()) {
                 let answer = protected.open(&client, &name, accepts).await;
                 let is_marked = answer.as_ref().is_ok_and(|it| it["compromised"] == true);
                 assert_eq!(is_marked, accepts && state == State::Compromised, "{case}");
@@ -151,8 +153,9 @@ async fn every_use_in_every_state_is_answered_as_the_table_says() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn material_comes_once_and_leaves_only_as_its_key_allows() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+async fn import_and_export_follow_the_key_settings() {
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let client = cluster.client();
     cluster.permit_export(&cluster.token).await;
     let key =

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
-use chaos_tests::joining_node::{Home, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
+use chaos_tests::joining_node::{NodeFiles, output_text};
 use chaos_tests::requirements::tool;
 use client::Client;
 use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
@@ -28,15 +28,15 @@ async fn every_kind_of_slot_leads_and_opens_what_the_others_wrapped() {
 }
 
 async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
-    let plan = Plan { nodes: 1, hsm: Hsm::Embedded, ..Plan::default() };
+    let plan = ClusterOptions { nodes: 1, hsm: Hsm::Embedded, ..ClusterOptions::default() };
     let mut cluster = DevCluster::start(&plan).await;
-    let mut homes = vec![Home::make(&folder(&cluster, "soft"), "soft", Hsm::SoftHsm)];
+    let mut homes = vec![NodeFiles::create(&folder(&cluster, "soft"), "soft", Hsm::SoftHsm)];
     homes.extend(kryoptic_module.map(|module| kryoptic(&folder(&cluster, "kryoptic"), &module)));
     for home in homes {
         let newcomer = home.serve().await;
         let id = admit(&cluster, &newcomer).await;
-        newcomer.becomes(&mut cluster, id);
-        await_held_by_all(&cluster, 1).await;
+        newcomer.add_to_cluster(&mut cluster, id);
+        await_kek_everywhere(&cluster, 1).await;
     }
     for node in cluster.status().await.nodes {
         println!("{}: {}", node.name, node.hsm.expect("it says what its slot is").profile);
@@ -48,20 +48,20 @@ async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
     let mut values: Vec<(String, Vec<u8>)> = Vec::new();
     for turn in 0..2 {
         for leader in 0..cluster.nodes.len() {
-            cluster.lead(leader).await;
+            cluster.make_leader(leader).await;
             let client = cluster.direct(leader).with_deadline(Duration::from_secs(10));
             for (key, ciphertext) in &values {
-                open(&client, key, ciphertext).await;
+                assert_decrypts(&client, key, ciphertext).await;
                 opened += 1;
             }
             for number in 0..keys {
                 let key = format!("{}-{turn}-{number}", cluster.nodes[leader].name);
-                values.push((key.clone(), make(&client, &key).await));
+                values.push((key.clone(), create_and_encrypt(&client, &key).await));
             }
             let before = cluster.status().await.kek.epoch;
-            let rotated = cluster.operator(&["cluster", "rotate-kek"]).await;
-            assert!(rotated.status.success(), "{}", said(&rotated));
-            await_held_by_all(&cluster, before + 1).await;
+            let rotated = cluster.run_cli(&["cluster", "rotate-kek"]).await;
+            assert!(rotated.status.success(), "{}", output_text(&rotated));
+            await_kek_everywhere(&cluster, before + 1).await;
         }
     }
     let epochs = cluster.status().await.kek.epoch;
@@ -70,7 +70,7 @@ async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
     figure("values opened by a leader whose slot did not wrap their keys", opened);
 }
 
-async fn make(client: &Client, key: &str) -> Vec<u8> {
+async fn create_and_encrypt(client: &Client, key: &str) -> Vec<u8> {
     let create = CreateKey { name: key.to_owned(), ..CreateKey::default() };
     client.create_key(&create).await.expect("made");
     let item = Encrypt {
@@ -81,7 +81,7 @@ async fn make(client: &Client, key: &str) -> Vec<u8> {
     client.encrypt(key, &item).await.expect("encrypted").ciphertext.0
 }
 
-async fn open(client: &Client, key: &str, ciphertext: &[u8]) {
+async fn assert_decrypts(client: &Client, key: &str, ciphertext: &[u8]) {
     let item = Decrypt {
         ciphertext: ciphertext.to_vec().into(),
         aad: Vec::new().into(),
@@ -93,7 +93,7 @@ async fn open(client: &Client, key: &str, ciphertext: &[u8]) {
 }
 
 /// Waits until every node's HSM has a KEK of at least `epoch`, and all keys are wrapped under it.
-async fn await_held_by_all(cluster: &DevCluster, epoch: u32) {
+async fn await_kek_everywhere(cluster: &DevCluster, epoch: u32) {
     until_status(cluster, "every slot holds the KEK", Duration::from_mins(2), |status| {
         usize::try_from(status.kek.copies).is_ok_and(|copies| copies == cluster.nodes.len())
             && status.kek.epoch >= epoch
@@ -107,8 +107,8 @@ fn folder(cluster: &DevCluster, name: &str) -> PathBuf {
     cluster.folder().join("data").join(name)
 }
 
-fn kryoptic(folder: &Path, module: &Path) -> Home {
-    Home::with_slot(folder, "kryoptic", |pin| {
+fn kryoptic(folder: &Path, module: &Path) -> NodeFiles {
+    NodeFiles::with_slot(folder, "kryoptic", |pin| {
         let configuration = folder.join("kryoptic.conf");
         let file = folder.join("token.sql");
         let text =
@@ -121,7 +121,7 @@ fn kryoptic(folder: &Path, module: &Path) -> Home {
             .env("TOKEN_PIN", pin)
             .output()
             .expect("this binary can be started");
-        assert!(made.status.success(), "{}", said(&made));
+        assert!(made.status.success(), "{}", output_text(&made));
         let slot = format!(
             "kind = 'pkcs11'\nmodule = '{}'\ntoken_label = 'kryoptic'\n\
              [hsm.environment]\nKRYOPTIC_CONF = '{}'\n",

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::Path;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
-use chaos_tests::joining_node::{run, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::joining_node::{output_text, run};
 use serde_json::{Value, json};
 use wire::{Bytes64, Decrypt, Encrypt};
 
@@ -12,19 +12,20 @@ use wire::{Bytes64, Decrypt, Encrypt};
 const ROWS: u32 = 1_200;
 
 /// Runs a `strongroom` command in `folder`, checks its exit code and parses its JSON output.
-async fn typed(cluster: &DevCluster, folder: &Path, words: &str, code: i32) -> Value {
+async fn run_cli(cluster: &DevCluster, folder: &Path, words: &str, code: i32) -> Value {
     let words: Vec<_> = words.split(' ').chain(["-o", "json"]).collect();
-    let output = run(cluster.operator_command(&words).current_dir(folder)).await;
-    assert_eq!(output.status.code(), Some(code), "{words:?}: {}", said(&output));
+    let output = run(cluster.cli_command(&words).current_dir(folder)).await;
+    assert_eq!(output.status.code(), Some(code), "{words:?}: {}", output_text(&output));
     serde_json::from_slice(&output.stdout).unwrap_or_default()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_campaign_leaves_nothing_under_a_compromised_version() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+async fn reencrypt_leaves_nothing_under_a_compromised_version() {
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();
-    let typed = async |words: &str, code| typed(&cluster, folder, words, code).await;
+    let typed = async |words: &str, code| run_cli(&cluster, folder, words, code).await;
     let plain: Vec<u8> = (0..=250).cycle().take(200_000).collect();
     fs::write(folder.join("plain"), &plain).expect("written");
     fs::create_dir(folder.join("store")).expect("made");

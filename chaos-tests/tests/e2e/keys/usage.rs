@@ -4,21 +4,21 @@
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use client::Client;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
 use wire::Code;
 
-use crate::e2e::support::audit::{await_copies, each_entry, encrypt, eventually, typed};
+use crate::e2e::support::audit::{await_copies, each_entry, encrypt, eventually, run_cli};
 use crate::e2e::support::keys::{HELLO, create, get, now_ms, patch, post};
 use crate::e2e::support::{clients, figure, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn counts_are_the_released_leaves_and_rotations_come_once_through_leader_kills() {
+async fn usage_counts_and_rotations_stay_exact_through_leader_kills() {
     const PERIOD_MS: u64 = 1_000;
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let (client, stop) = (cluster.client(), AtomicBool::new(false));
     create(&client, json!({"name": "k", "rotation": {"period": "1s"}})).await;
     let callers = join_all((0..clients(8)).map(async |_| {
@@ -75,8 +75,8 @@ async fn counts_are_the_released_leaves_and_rotations_come_once_through_leader_k
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_limit_ends_at_exactly_its_number() {
-    let cluster = DevCluster::start(&Plan::default()).await;
+async fn a_usage_limit_is_exact() {
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let (client, limit, served) = (cluster.client(), size("CHAOS_USES", 500), AtomicUsize::new(0));
     create(&client, json!({"name": "k", "limits": {"uses": limit}})).await;
     let callers = (0..clients(16) as usize).map(async |number| {
@@ -123,8 +123,9 @@ async fn a_limit_ends_at_exactly_its_number() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn no_use_is_released_beyond_a_date() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+async fn a_key_works_only_within_its_validity_period() {
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let (client, now) = (cluster.client(), now_ms());
     let [from, to, end] = [1_000, 4_000, 4_500].map(|ahead| wire::Time(now + ahead));
     create(
@@ -166,7 +167,8 @@ async fn names(client: &Client, query: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_are_filtered_and_ordered_among_many_keys() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let (client, count) = (cluster.client(), size("CHAOS_KEYS", 2_100));
     // Send no idempotency keys, because their number per principal is limited.
     let fill = |number| {
@@ -211,11 +213,11 @@ async fn lists_are_filtered_and_ordered_among_many_keys() {
         ("--state suspended", 1),
     ] {
         let began = Instant::now();
-        let printed = typed(&cluster, &format!("key list --limit 200 {options}"), 0);
+        let printed = run_cli(&cluster, &format!("key list --limit 200 {options}"), 0);
         slowest = slowest.max(began.elapsed());
         assert_eq!(printed.lines().count(), 1 + listed, "{options}");
     }
-    let over_two_pages = typed(&cluster, "key list --limit 1001 -o name", 0);
+    let over_two_pages = run_cli(&cluster, "key list --limit 1001 -o name", 0);
     assert_eq!(over_two_pages.lines().count(), 1_001);
     figure("the slowest of six `key list --limit 200` after that", format!("{slowest:.1?}"));
     assert!(slowest <= Duration::from_millis(size("CHAOS_LIST_MS", 10_000) as u64));

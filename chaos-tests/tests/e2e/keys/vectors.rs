@@ -3,7 +3,7 @@
 //!
 //! Vectors marked "acceptable" are covered by the `crypto` crate's tests instead.
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use client::Client;
 use futures_util::StreamExt;
 use serde_json::{Value, json};
@@ -144,7 +144,7 @@ fn encapsulations(all: &mut Vec<Vector>) {
 }
 
 /// Runs one test vector, asserts the expected result, and returns whether the server accepted it.
-async fn judge(client: &Client, vector: &Vector) -> bool {
+async fn check_vector(client: &Client, vector: &Vector) -> bool {
     let Vector { name, kind: (algorithm, purpose), call: (route, body), .. } = vector;
     let new =
         json!({"name": name, "algorithm": algorithm, "purpose": purpose, "origin": "external"});
@@ -166,7 +166,8 @@ async fn judge(client: &Client, vector: &Vector) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn imported_keys_give_the_answers_of_wycheproof() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let families = [
         ("HMAC", macs as fn(&mut Vec<Vector>)),
         ("AES-KWP", wrapped_keys),
@@ -185,7 +186,7 @@ async fn imported_keys_give_the_answers_of_wycheproof() {
         load(&mut all);
         all.retain(|vector| vector.result != TestResult::Acceptable);
         let sample = futures_util::stream::iter(all.iter().step_by(size("CHAOS_STRIDE", 13)));
-        let judged: Vec<_> = sample.map(|it| judge(&client, it)).buffered(8).collect().await;
+        let judged: Vec<_> = sample.map(|it| check_vector(&client, it)).buffered(8).collect().await;
         let accepted = judged.iter().filter(|accepted| **accepted).count();
         assert!(
             0 < accepted && accepted < judged.len(),

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, binary};
-use chaos_tests::joining_node::{Home, health, run, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, binary};
+use chaos_tests::joining_node::{NodeFiles, health, output_text, run};
 use chaos_tests::quirks::Quirks;
 use chaos_tests::random::Random;
 use tokio::process::Command;
@@ -15,13 +15,14 @@ use wire::{CreateKey, HsmState, Phase};
 
 use crate::e2e::support::{figure, size};
 
-const WRONG: &str = "0000000000";
+const WRONG_PIN: &str = "0000000000";
 const AWAITING_PIN: &str = "awaiting_pin";
-const PATIENCE: Duration = Duration::from_mins(1);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
-    let mut cluster = DevCluster::start(&Plan { hsm: Hsm::SoftHsm, ..Plan::default() }).await;
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() }).await;
     let nodes = 0..cluster.nodes.len();
     let mut random = Random::new(Random::seed());
     let mut right = Vec::new();
@@ -29,7 +30,7 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
     for node in nodes.clone() {
         let pin_file = pin_file(&cluster, node);
         right.push(fs::read_to_string(&pin_file).expect("a PIN"));
-        fs::write(pin_file, WRONG).expect("written");
+        fs::write(pin_file, WRONG_PIN).expect("written");
         quirks.push(Quirks::install(&cluster.nodes[node].config));
         cluster.kill(node);
         cluster.start_again(node).await;
@@ -83,7 +84,7 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
     }
     for node in nodes.clone() {
         cluster.await_serving(node).await;
-        assert!(cluster.runs(node) && cluster.nodes[node].process_id == processes[node]);
+        assert!(cluster.is_running(node) && cluster.nodes[node].process_id == processes[node]);
     }
     let key = CreateKey { name: "after".into(), ..CreateKey::default() };
     cluster.client().create_key(&key).await.expect("the slots work");
@@ -93,21 +94,21 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
 async fn a_new_node_waits_for_the_right_pin_of_each_kind_of_token() {
     for hsm in [Hsm::Embedded, Hsm::SoftHsm] {
         let folder = tempfile::tempdir().expect("a folder");
-        let home = Home::make(folder.path(), "n1", hsm);
+        let home = NodeFiles::create(folder.path(), "n1", hsm);
         let pin_file = folder.path().join("pin");
         let right = fs::read_to_string(&pin_file).expect("a PIN");
         // Start the node once, because that sets the PIN of an embedded HSM token.
         drop(home.clone().serve().await);
-        fs::write(&pin_file, WRONG).expect("written");
+        fs::write(&pin_file, WRONG_PIN).expect("written");
         let newcomer = home.start();
-        await_phase(&newcomer.home.config, AWAITING_PIN).await;
+        await_phase(&newcomer.files.config, AWAITING_PIN).await;
         let refused = run(&mut newcomer.join_command(["127.0.0.1:1"], "sj.x")).await;
-        assert!(said(&refused).contains("the PIN is wrong"), "{}", said(&refused));
+        assert!(output_text(&refused).contains("the PIN is wrong"), "{}", output_text(&refused));
         // The node must tolerate an empty PIN file, which an editor can leave briefly while saving.
         fs::write(&pin_file, "").expect("written");
-        await_note(&newcomer.home.config, "it is empty").await;
+        await_note(&newcomer.files.config, "it is empty").await;
         fs::write(&pin_file, right).expect("written");
-        await_phase(&newcomer.home.config, "uninitialised").await;
+        await_phase(&newcomer.files.config, "uninitialised").await;
     }
 }
 
@@ -118,8 +119,8 @@ fn pin_file(cluster: &DevCluster, node: usize) -> PathBuf {
 /// Runs a `strongroom hsm` subcommand that must fail, and returns its output.
 async fn hsm(command: &str, config: &Path) -> String {
     let output = run(Command::new(binary()).args(["hsm", command, "--config"]).arg(config)).await;
-    assert_eq!(output.status.code(), Some(1), "{}", said(&output));
-    said(&output)
+    assert_eq!(output.status.code(), Some(1), "{}", output_text(&output));
+    output_text(&output)
 }
 
 /// Waits until `strongroom health` reports `phase`, and returns its full output.
@@ -132,9 +133,9 @@ async fn await_note(config: &Path, note: &str) -> String {
 }
 
 async fn await_health(config: &Path, is_it: impl Fn(&str) -> bool) -> String {
-    let give_up = Instant::now() + PATIENCE;
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     loop {
-        let told = said(&health(config).await);
+        let told = output_text(&health(config).await);
         if is_it(&told) {
             return told;
         }

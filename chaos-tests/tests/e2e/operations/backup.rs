@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
 use client::Client;
 use crypto::sign::OperatorKey;
-use crypto::signed::{Signed, TOMBSTONES};
+use crypto::signed::{SignedStatement, TOMBSTONES};
 use serde_json::Value;
 use tokio::task::JoinSet;
 use wire::{CreateKey, TombstoneState};
@@ -29,7 +29,7 @@ fn strongroom(cluster: &DevCluster, node: usize, arguments: &[&str]) -> Output {
         .expect("the command runs")
 }
 
-fn done(output: &Output) -> String {
+fn stdout_text(output: &Output) -> String {
     let erred = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{erred}");
     String::from_utf8(output.stdout.clone()).expect("it prints text")
@@ -90,14 +90,15 @@ impl Load {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_backup_under_load_is_whole_and_nothing_else_passes() {
+async fn a_backup_under_load_verifies_and_a_damaged_one_does_not() {
     let (keys, flips) = (size("CHAOS_KEYS", 300), size("CHAOS_FLIPS", 16));
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let scratch = tempfile::tempdir().expect("a folder");
     let place = |name: &str| scratch.path().join(name);
     let (identity, other, file) = (place("identity"), place("other"), place("cluster.age"));
-    let recipient = done(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&identity)]));
-    done(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&other)]));
+    let recipient =
+        stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&identity)]));
+    stdout_text(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&other)]));
 
     // Request the backup from a follower while the cluster is under load.
     let leader = cluster.leader().await;
@@ -107,7 +108,7 @@ async fn a_backup_under_load_is_whole_and_nothing_else_passes() {
     let before = load.made();
     let began = std::time::Instant::now();
     let take = ["backup", "--recipient", recipient.trim(), "--out", text(&file)];
-    done(&strongroom(&cluster, follower, &take));
+    stdout_text(&strongroom(&cluster, follower, &take));
     let took = began.elapsed();
     let made = load.end().await;
     assert!(made > before, "the backup held up the callers");
@@ -123,7 +124,7 @@ async fn a_backup_under_load_is_whole_and_nothing_else_passes() {
         strongroom(&cluster, follower, &arguments)
     };
     let began = std::time::Instant::now();
-    let shown: Value = serde_json::from_str(&done(&verify(&file, &identity))).expect("JSON");
+    let shown: Value = serde_json::from_str(&stdout_text(&verify(&file, &identity))).expect("JSON");
     figure("seconds to verify it", format!("{:.2}", began.elapsed().as_secs_f64()));
     let held = usize::try_from(shown["keys"].as_u64().expect("a number")).expect("it fits");
     assert!((before..=made).contains(&held), "{before} <= {held} <= {made}");
@@ -167,13 +168,14 @@ async fn a_backup_under_load_is_whole_and_nothing_else_passes() {
     assert_eq!(strongroom(&cluster, 0, &wrong).status.code(), Some(1));
     assert!(!none.exists());
 
-    opens_with_the_tool_of_the_format(&file, &identity);
-    forbids(&cluster, &place("tombstones")).await;
-    is_made_by_schedule(&mut cluster, follower, recipient.trim(), &identity, place("folder")).await;
+    decrypts_with_age(&file, &identity);
+    exports_signed_tombstones(&cluster, &place("tombstones")).await;
+    scheduled_backups_work(&mut cluster, follower, recipient.trim(), &identity, place("folder"))
+        .await;
 }
 
 /// Checks that the standard `age` tool can decrypt the backup.
-fn opens_with_the_tool_of_the_format(file: &Path, identity: &Path) {
+fn decrypts_with_age(file: &Path, identity: &Path) {
     let output = Command::new("age").args(["--decrypt", "-i"]).arg(identity).arg(file).output();
     let output = output.expect("`age` is installed, as `cargo xtask test` does");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -181,7 +183,7 @@ fn opens_with_the_tool_of_the_format(file: &Path, identity: &Path) {
     figure("opened with another reader of the format", "yes");
 }
 
-async fn forbids(cluster: &DevCluster, out: &Path) {
+async fn exports_signed_tombstones(cluster: &DevCluster, out: &Path) {
     let client = cluster.client();
     client.disable_key("key-0").await.expect("disabled");
     client
@@ -192,11 +194,11 @@ async fn forbids(cluster: &DevCluster, out: &Path) {
     client.disable_version("key-2", 1).await.expect("disabled");
     let operator = text(&cluster.operator_key);
     let arguments = ["backup", "tombstones", "--operator-key", operator, "--out", text(out)];
-    done(&strongroom(cluster, 0, &arguments));
+    stdout_text(&strongroom(cluster, 0, &arguments));
 
     let pem = fs::read_to_string(operator).expect("the operator's key");
     let operators = [OperatorKey::from_pem(&pem).expect("a key").public()];
-    let signed = Signed::parse(&fs::read_to_string(out).expect("a file")).expect("signed");
+    let signed = SignedStatement::parse(&fs::read_to_string(out).expect("a file")).expect("signed");
     let statement = signed.verify(TOMBSTONES, &operators, 1).expect("by the operator");
     let told: wire::Tombstones = serde_json::from_slice(statement).expect("a list");
     let key = |number: usize| {
@@ -218,7 +220,7 @@ async fn forbids(cluster: &DevCluster, out: &Path) {
     assert_eq!(told.tombstones.len(), 3, "{told:?}");
 }
 
-async fn is_made_by_schedule(
+async fn scheduled_backups_work(
     cluster: &mut DevCluster,
     node: usize,
     recipient: &str,
@@ -242,7 +244,7 @@ async fn is_made_by_schedule(
     let limit = Duration::from_secs(20);
     until_status(cluster, "a warning", limit, |status| warned(status, 1)).await;
     let status = strongroom(cluster, node, &["status"]);
-    assert!(done(&status).contains("`backup.folder`"), "{}", done(&status));
+    assert!(stdout_text(&status).contains("`backup.folder`"), "{}", stdout_text(&status));
     fs::create_dir(&folder).expect("a folder");
     until_status(cluster, "no warning", limit, |status| warned(status, 0)).await;
 
@@ -261,7 +263,7 @@ async fn is_made_by_schedule(
     assert!(kept.len() <= 2, "{kept:?}");
     let newest = kept.last().expect("there is one");
     let arguments = ["backup", "verify", text(newest), "--identity", text(identity)];
-    done(&strongroom(cluster, node, &arguments));
+    stdout_text(&strongroom(cluster, node, &arguments));
 
     let backups = cluster.status().await.backups.expect("they are configured");
     assert_eq!(backups.node, Some(cluster.nodes[node].id));

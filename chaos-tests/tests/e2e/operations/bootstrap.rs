@@ -10,7 +10,7 @@ use std::process::Output;
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::{Hsm, binary};
-use chaos_tests::joining_node::{Home, Newcomer, run, said};
+use chaos_tests::joining_node::{JoiningNode, NodeFiles, output_text, run};
 use client::Client;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
@@ -19,26 +19,26 @@ use wire::{ClusterStatus, Phase};
 use crate::e2e::support::figure;
 
 /// The time allowed for empty nodes to form a cluster of three voters.
-const FOUNDED: Duration = Duration::from_mins(1);
-const SOON: Duration = Duration::from_secs(40);
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_mins(1);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(40);
 
-struct Installation {
-    homes: Vec<Home>,
-    running: Vec<Option<Newcomer>>,
+struct BootstrapFixture {
+    homes: Vec<NodeFiles>,
+    running: Vec<Option<JoiningNode>>,
     folder: tempfile::TempDir,
 }
 
-impl Installation {
+impl BootstrapFixture {
     /// Configures three nodes, appending `more` to each `[bootstrap]` section.
     fn make(more: &str) -> Self {
-        Self::of(3, more)
+        Self::with_nodes(3, more)
     }
 
-    fn of(nodes: usize, more: &str) -> Self {
+    fn with_nodes(nodes: usize, more: &str) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
         let names = (1..=nodes).map(|node| format!("n{node}"));
         let homes: Vec<_> = names
-            .map(|name| Home::make(&folder.path().join(&name), &name, Hsm::Embedded))
+            .map(|name| NodeFiles::create(&folder.path().join(&name), &name, Hsm::Embedded))
             .collect();
         let secret = folder.path().join("secret");
         if !secret.exists() {
@@ -49,7 +49,7 @@ impl Installation {
             let _ = write!(
                 text,
                 "[bootstrap]\n{}secret_file = '{}'\n{more}",
-                expectation(&homes),
+                member_settings(&homes),
                 secret.display()
             );
             fs::write(&home.config, text.replace("FOLDER", &folder.path().display().to_string()))
@@ -64,7 +64,7 @@ impl Installation {
     }
 
     /// Kills the node and deletes its data and HSM token, keeping only the configuration and PIN.
-    fn lose(&mut self, node: usize) {
+    fn wipe(&mut self, node: usize) {
         self.running[node] = None;
         let home = &self.homes[node];
         fs::remove_dir_all(&home.data_dir).expect("it was there");
@@ -91,13 +91,13 @@ impl Installation {
 }
 
 /// Returns the `expect` and `peers` settings of `[bootstrap]` for these nodes.
-fn expectation(homes: &[Home]) -> String {
+fn member_settings(homes: &[NodeFiles]) -> String {
     let names: Vec<_> = homes.iter().map(|home| &home.name).collect();
     let peers: Vec<_> = homes.iter().map(|home| home.listens[1].to_string()).collect();
     format!("expect = {names:?}\npeers = {peers:?}\n")
 }
 
-async fn whole(client: &Client, limit: Duration) -> ClusterStatus {
+async fn await_three_voters(client: &Client, limit: Duration) -> ClusterStatus {
     let give_up = Instant::now() + limit;
     loop {
         let seen = client.cluster().await;
@@ -114,7 +114,7 @@ async fn whole(client: &Client, limit: Duration) -> ClusterStatus {
 }
 
 async fn first_token(path: &Path) -> String {
-    let give_up = Instant::now() + FOUNDED;
+    let give_up = Instant::now() + BOOTSTRAP_TIMEOUT;
     loop {
         match fs::read_to_string(path) {
             Ok(token) if !token.is_empty() => return token,
@@ -126,42 +126,41 @@ async fn first_token(path: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
-    let mut installation = Installation::make("");
+    let mut fixture = BootstrapFixture::make("");
     let begun = Instant::now();
     for node in 0..3 {
-        installation.start(node);
+        fixture.start(node);
     }
     // `init` can run on any node, and waits for the bootstrap to finish.
-    let handed = installation.strongroom(2, &["init", "--operator-key", "-"]).await;
-    assert!(handed.status.success(), "{}", said(&handed));
+    let handed = fixture.strongroom(2, &["init", "--operator-key", "-"]).await;
+    assert!(handed.status.success(), "{}", output_text(&handed));
     let answer: serde_json::Value = serde_json::from_slice(&handed.stdout).expect("JSON");
     let text = |field: &str| answer[field].as_str().expect("it is there").to_owned();
-    let client = installation.client(&text("token"), &text("ca"));
+    let client = fixture.client(&text("token"), &text("ca"));
     for node in 0..3 {
         let health = client.pinned(node).health().await.expect("its certificate is the cluster's");
         assert_eq!(health.phase, Phase::Serving, "`init` returns only when every node serves");
     }
-    let status = whole(&client, FOUNDED).await;
+    let status = await_three_voters(&client, BOOTSTRAP_TIMEOUT).await;
     figure("three voters after", format!("{} ms", begun.elapsed().as_millis()));
     let founded = status.installation.expect("the cluster was auto-bootstrapped");
     assert!(!founded.operator_key_made, "the operator's key took the place");
     assert_eq!(client.settings().await.expect("it answers").minting, Some(wire::Minting::Within));
 
     // `init` cannot be repeated once the first admin token has been used.
-    let again =
-        installation.strongroom(0, &["init", "--operator-key", &text("operator_key")]).await;
+    let again = fixture.strongroom(0, &["init", "--operator-key", &text("operator_key")]).await;
     assert!(!again.status.success());
-    assert!(said(&again).contains("the first token was used"), "{}", said(&again));
-    let joined = installation.strongroom(1, &["join", "--token", "x", "--peer", "a:1"]).await;
-    assert!(joined.status.success(), "a member says who it is: {}", said(&joined));
+    assert!(output_text(&again).contains("the first token was used"), "{}", output_text(&again));
+    let joined = fixture.strongroom(1, &["join", "--token", "x", "--peer", "a:1"]).await;
+    assert!(joined.status.success(), "a member says who it is: {}", output_text(&joined));
 
     let before = status.nodes.iter().find(|node| node.name == "n2").expect("a member").id;
-    installation.lose(1);
-    installation.start(1);
+    fixture.wipe(1);
+    fixture.start(1);
     let begun = Instant::now();
-    let give_up = begun + SOON;
+    let give_up = begun + WAIT_TIMEOUT;
     loop {
-        let now = whole(&client, SOON).await;
+        let now = await_three_voters(&client, WAIT_TIMEOUT).await;
         let id = now.nodes.iter().find(|node| node.name == "n2").expect("a member").id;
         if id != before {
             break;
@@ -176,45 +175,45 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whom_a_person_removes_stays_out_until_operators_say_otherwise() {
+async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
     let more = "operators_file = 'FOLDER/signed/operators'\ngrant_file = 'FOLDER/signed/grant'\n\
                 token_file = 'FOLDER/first-token'\n";
-    let mut installation = Installation::make(more);
-    let folder = installation.folder.path().to_owned();
+    let mut fixture = BootstrapFixture::make(more);
+    let folder = fixture.folder.path().to_owned();
     let key = folder.join("operator.pem");
     let (key, signed) = (key.display().to_string(), folder.join("signed"));
     fs::create_dir(&signed).expect("a folder");
     fs::copy(folder.join("secret"), signed.join("secret")).expect("copied");
     let out = signed.display().to_string();
     let grant = ["operator", "grant", "--operator-key", &key, "--out", &out];
-    let granted = installation.strongroom(0, &grant).await;
-    assert!(granted.status.success(), "{}", said(&granted));
+    let granted = fixture.strongroom(0, &grant).await;
+    assert!(granted.status.success(), "{}", output_text(&granted));
     for node in 0..3 {
-        installation.start(node);
+        fixture.start(node);
     }
     let token = first_token(&folder.join("first-token")).await;
-    let give_up = Instant::now() + FOUNDED;
-    while installation.ca(0).is_empty() {
+    let give_up = Instant::now() + BOOTSTRAP_TIMEOUT;
+    while fixture.ca(0).is_empty() {
         assert!(Instant::now() < give_up, "no certificate was issued");
         sleep(Duration::from_millis(50)).await;
     }
-    let client = installation.client(&token, &installation.ca(0));
-    let status = whole(&client, FOUNDED).await;
+    let client = fixture.client(&token, &fixture.ca(0));
+    let status = await_three_voters(&client, BOOTSTRAP_TIMEOUT).await;
     assert!(!status.installation.expect("the cluster was auto-bootstrapped").operator_key_made);
 
     let mut remove = Command::new(binary());
     remove.args(["cluster", "remove", "n3", "--force", "--yes"]);
-    remove.env("STRONGROOM_ADDR", format!("https://{}", installation.homes[0].listens[0]));
-    remove.env("STRONGROOM_CACERT", installation.ca(0)).env("STRONGROOM_TOKEN", token.trim());
+    remove.env("STRONGROOM_ADDR", format!("https://{}", fixture.homes[0].listens[0]));
+    remove.env("STRONGROOM_CACERT", fixture.ca(0)).env("STRONGROOM_TOKEN", token.trim());
     let removed = run(&mut remove).await;
-    assert!(removed.status.success(), "{}", said(&removed));
-    assert!(said(&removed).contains("init --renew-grant"), "{}", said(&removed));
+    assert!(removed.status.success(), "{}", output_text(&removed));
+    assert!(output_text(&removed).contains("init --renew-grant"), "{}", output_text(&removed));
     let status = client.cluster().await.expect("two are left");
     assert_eq!(status.installation.expect("the cluster was auto-bootstrapped").grant, None);
-    installation.lose(2);
-    installation.start(2);
-    let log = installation.homes[2].folder.join("server.log");
-    let give_up = Instant::now() + SOON;
+    fixture.wipe(2);
+    fixture.start(2);
+    let log = fixture.homes[2].folder.join("server.log");
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     while !fs::read_to_string(&log).unwrap_or_default().contains("admits nobody by itself") {
         assert!(Instant::now() < give_up, "n3 does not say why it stays out");
         sleep(Duration::from_millis(50)).await;
@@ -226,28 +225,29 @@ async fn whom_a_person_removes_stays_out_until_operators_say_otherwise() {
     fs::write(folder.join("secret"), "another one that has thirty-two characters\n")
         .expect("written");
     for node in 0..3 {
-        installation.running[node] = None;
-        installation.start(node);
+        fixture.running[node] = None;
+        fixture.start(node);
     }
-    let give_up = Instant::now() + SOON;
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     while client.cluster().await.is_err() {
         assert!(Instant::now() < give_up, "two of two are back, and do not serve");
         sleep(Duration::from_millis(50)).await;
     }
-    let renewed =
-        installation.strongroom(0, &["init", "--renew-grant", "--operator-key", &key]).await;
-    assert!(renewed.status.success(), "{}", said(&renewed));
-    whole(&client, SOON).await;
+    let renewed = fixture.strongroom(0, &["init", "--renew-grant", "--operator-key", &key]).await;
+    assert!(renewed.status.success(), "{}", output_text(&renewed));
+    await_three_voters(&client, WAIT_TIMEOUT).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_data_directory_may_be_longer_than_a_socket_address() {
     let folder = tempfile::tempdir().unwrap();
-    let node =
-        Home::make(&folder.path().join("long".repeat(50)), "n1", Hsm::Embedded).serve().await;
+    let node = NodeFiles::create(&folder.path().join("long".repeat(50)), "n1", Hsm::Embedded)
+        .serve()
+        .await;
     for arguments in [&["init", "--operator-key", "-"][..], &["health"]] {
         let mut command = Command::new(binary());
-        let output = run(command.args(arguments).env("STRONGROOM_CONFIG", &node.home.config)).await;
-        assert!(output.status.success(), "{}", said(&output));
+        let output =
+            run(command.args(arguments).env("STRONGROOM_CONFIG", &node.files.config)).await;
+        assert!(output.status.success(), "{}", output_text(&output));
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
-use chaos_tests::joining_node::{run, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
+use chaos_tests::joining_node::{output_text, run};
 use chaos_tests::random::Random;
 use client::{Client, Request};
 use http::{Method, StatusCode};
@@ -19,12 +19,12 @@ use wire::{Bytes64, CreateKey, Decrypt, Encrypt};
 use crate::e2e::support::{clients, figure, size, until, until_status};
 
 /// A generous timeout for steps that should not block.
-const SOON: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_fails_no_request() {
     let rounds = size("CHAOS_ROUNDS", 1);
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let balancer = Balancer::start(&cluster);
     let load = Load::start(&cluster, &balancer, clients(16)).await;
     let (mut drained, mut ended) = (Duration::ZERO, Duration::ZERO);
@@ -32,19 +32,19 @@ async fn a_rolling_restart_fails_no_request() {
     for node in (0..rounds * nodes).map(|turn| turn % nodes) {
         let began = Instant::now();
         let output = run(&mut drain(&cluster, node)).await;
-        assert!(output.status.success(), "{}", said(&output));
+        assert!(output.status.success(), "{}", output_text(&output));
         drained = drained.max(began.elapsed());
         let began = Instant::now();
         cluster.terminate(node);
-        cluster.await_end(node).await;
+        cluster.await_exit(node).await;
         ended = ended.max(began.elapsed());
         cluster.restart(node).await;
         // Like a Kubernetes rollout, continue only once the restarted node passes
         // `/v1/sys/settled`.
-        settles(&cluster, node).await;
-        until("callers are sent to it", SOON, || balancer.sends_to(node)).await;
+        await_settled(&cluster, node).await;
+        until("callers are sent to it", WAIT_TIMEOUT, || balancer.sends_to(node)).await;
     }
-    let Seen { asked, repeated, failed } = load.stop().await;
+    let LoadReport { asked, repeated, failed } = load.stop().await;
     figure("nodes restarted", rounds * nodes);
     figure("requests", asked);
     figure("requests repeated", repeated);
@@ -57,46 +57,50 @@ async fn a_rolling_restart_fails_no_request() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_goes_at_a_time_and_none_that_is_needed() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let leader = cluster.leader().await;
-    let (down, told) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (down, draining) = ((leader + 1) % 3, (leader + 2) % 3);
     let name = cluster.nodes[down].name.clone();
     cluster.kill(down);
-    cluster.await_end(down).await;
+    cluster.await_exit(down).await;
 
     // Draining a node whose server is already down succeeds without waiting.
     let began = Instant::now();
     let output = run(&mut drain(&cluster, down)).await;
-    assert!(output.status.success() && began.elapsed() < SOON, "{}", said(&output));
+    assert!(output.status.success() && began.elapsed() < WAIT_TIMEOUT, "{}", output_text(&output));
 
     // With one node down, both others are needed for quorum, so a drain must wait while the node
     // keeps serving.
-    let mut waiting = Waiting::begin(&cluster, told).await;
+    let mut waiting = DrainCommand::begin(&cluster, draining).await;
     assert!(waiting.said.contains(&name), "{}", waiting.said);
     assert!(waiting.said.contains("delete the pod of"), "{}", waiting.said);
-    until_status(&cluster, "the cluster says whom it waits for", SOON, |status| {
-        let node = status.nodes.iter().find(|node| node.id == cluster.nodes[told].id);
+    until_status(&cluster, "the cluster says whom it waits for", WAIT_TIMEOUT, |status| {
+        let node = status.nodes.iter().find(|node| node.id == cluster.nodes[draining].id);
         let leaving = node.and_then(|node| node.leaving.as_ref());
         leaving.is_some_and(|leaving| leaving.waits_for == [cluster.nodes[down].id])
     })
     .await;
-    let shown = cluster.operator(&["status"]).await;
-    assert!(said(&shown).contains("is about to stop and waits"), "{}", said(&shown));
-    assert_eq!(asks(&cluster, told, "/v1/sys/ready").await, StatusCode::SERVICE_UNAVAILABLE);
-    assert_eq!(asks(&cluster, leader, "/v1/sys/ready").await, StatusCode::OK);
-    cluster.direct(told).cluster().await.expect("requests that come are served");
+    let shown = cluster.run_cli(&["status"]).await;
+    assert!(output_text(&shown).contains("is about to stop and waits"), "{}", output_text(&shown));
+    assert_eq!(
+        get_status(&cluster, draining, "/v1/sys/ready").await,
+        StatusCode::SERVICE_UNAVAILABLE
+    );
+    assert_eq!(get_status(&cluster, leader, "/v1/sys/ready").await, StatusCode::OK);
+    cluster.direct(draining).cluster().await.expect("requests that come are served");
     cluster.restart(down).await;
     assert!(waiting.ends().await, "it may go when the other is back");
 
-    cluster.terminate(told);
-    cluster.await_end(told).await;
-    cluster.restart(told).await;
-    settles(&cluster, told).await;
+    cluster.terminate(draining);
+    cluster.await_exit(draining).await;
+    cluster.restart(draining).await;
+    await_settled(&cluster, draining).await;
 
     // Of two simultaneous drains, one proceeds and the other waits until the first node is back.
-    let (first, second) = (down, told);
-    let (mut one, mut other) = (Waiting::start(&cluster, first), Waiting::start(&cluster, second));
+    let (first, second) = (down, draining);
+    let (mut one, mut other) =
+        (DrainCommand::start(&cluster, first), DrainCommand::start(&cluster, second));
     let first_went = tokio::select! {
         ended = one.ends() => { assert!(ended); true }
         ended = other.ends() => { assert!(ended); false }
@@ -108,11 +112,14 @@ async fn one_goes_at_a_time_and_none_that_is_needed() {
     assert!(left.ends().await);
 
     // Draining all nodes at once is a full shutdown, so none has to wait.
-    let (mut a, mut b, mut c) =
-        (Waiting::start(&cluster, 0), Waiting::start(&cluster, 1), Waiting::start(&cluster, 2));
+    let (mut a, mut b, mut c) = (
+        DrainCommand::start(&cluster, 0),
+        DrainCommand::start(&cluster, 1),
+        DrainCommand::start(&cluster, 2),
+    );
     let all = async { tokio::join!(a.ends(), b.ends(), c.ends()) };
     let began = Instant::now();
-    assert_eq!(timeout(SOON, all).await, Ok((true, true, true)));
+    assert_eq!(timeout(WAIT_TIMEOUT, all).await, Ok((true, true, true)));
     figure("seconds until all may end", format!("{:.1}", began.elapsed().as_secs_f64()));
 }
 
@@ -123,26 +130,26 @@ fn drain(cluster: &DevCluster, node: usize) -> Command {
     command
 }
 
-async fn asks(cluster: &DevCluster, node: usize, path: &str) -> StatusCode {
+async fn get_status(cluster: &DevCluster, node: usize, path: &str) -> StatusCode {
     cluster.direct(node).send(Request::get(path)).await.expect("it answers").status
 }
 
-async fn settles(cluster: &DevCluster, node: usize) {
-    let give_up = Instant::now() + SOON;
-    while asks(cluster, node, "/v1/sys/settled").await != StatusCode::OK {
+async fn await_settled(cluster: &DevCluster, node: usize) {
+    let give_up = Instant::now() + WAIT_TIMEOUT;
+    while get_status(cluster, node, "/v1/sys/settled").await != StatusCode::OK {
         assert!(Instant::now() < give_up, "{} does not settle", cluster.nodes[node].name);
         sleep(Duration::from_millis(50)).await;
     }
 }
 
 /// A running `strongroom drain` command.
-struct Waiting {
+struct DrainCommand {
     child: Child,
     lines: Lines<BufReader<ChildStderr>>,
     said: String,
 }
 
-impl Waiting {
+impl DrainCommand {
     fn start(cluster: &DevCluster, node: usize) -> Self {
         let mut command = drain(cluster, node);
         command.stdin(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -154,7 +161,8 @@ impl Waiting {
     /// Starts a drain and waits until it reports which node it is waiting for.
     async fn begin(cluster: &DevCluster, node: usize) -> Self {
         let mut waiting = Self::start(cluster, node);
-        let line = timeout(SOON, waiting.lines.next_line()).await.expect("it says something");
+        let line =
+            timeout(WAIT_TIMEOUT, waiting.lines.next_line()).await.expect("it says something");
         waiting.said = line.expect("it is text").unwrap_or_default();
         assert!(waiting.said.starts_with("waiting:"), "{}", waiting.said);
         waiting
@@ -162,7 +170,7 @@ impl Waiting {
 
     /// Waits for the drain command and returns whether it succeeded in time.
     async fn ends(&mut self) -> bool {
-        timeout(3 * SOON, self.child.wait())
+        timeout(3 * WAIT_TIMEOUT, self.child.wait())
             .await
             .is_ok_and(|ended| ended.expect("it ran").success())
     }
@@ -212,7 +220,7 @@ struct Load {
     callers: JoinSet<Vec<String>>,
 }
 
-struct Seen {
+struct LoadReport {
     asked: usize,
     repeated: usize,
     failed: Vec<String>,
@@ -253,12 +261,12 @@ impl Load {
         load
     }
 
-    async fn stop(self) -> Seen {
+    async fn stop(self) -> LoadReport {
         self.stop.store(true, Ordering::Relaxed);
         let failed = self.callers.join_all().await.concat();
         let [asked, repeated] =
             [&self.asked, &self.repeated].map(|count| count.load(Ordering::Relaxed));
-        Seen { asked, repeated, failed }
+        LoadReport { asked, repeated, failed }
     }
 }
 
@@ -286,14 +294,14 @@ impl Caller {
             } else {
                 Request::usage("/v1/keys/load/decrypt").json(&opens)
             };
-            if let Err(why) = self.ask(&request.expect("it is JSON")).await {
+            if let Err(why) = self.send_with_retry(&request.expect("it is JSON")).await {
                 failed.push(why);
             }
         }
         failed
     }
 
-    async fn ask(&mut self, request: &Request) -> Result<(), String> {
+    async fn send_with_retry(&mut self, request: &Request) -> Result<(), String> {
         self.asked.fetch_add(1, Ordering::Relaxed);
         let Err(first) = self.attempt(request).await else { return Ok(()) };
         self.repeated.fetch_add(1, Ordering::Relaxed);

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
-use chaos_tests::joining_node::said;
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::joining_node::output_text;
 use client::Client;
 use tokio::time::{Instant, sleep};
 
@@ -14,9 +14,9 @@ use crate::e2e::operations::join::join_token;
 use crate::e2e::support::figure;
 
 /// Runs a `strongroom` command that must succeed, and returns its stdout.
-async fn told(cluster: &DevCluster, arguments: &[&str]) -> String {
-    let output = cluster.operator(arguments).await;
-    assert!(output.status.success(), "{arguments:?}: {}", said(&output));
+async fn cli_stdout(cluster: &DevCluster, arguments: &[&str]) -> String {
+    let output = cluster.run_cli(arguments).await;
+    assert!(output.status.success(), "{arguments:?}: {}", output_text(&output));
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
@@ -24,9 +24,13 @@ fn approve<'a>(more: &[&'a str]) -> Vec<&'a str> {
     [&["cluster", "approve", "n2", "--yes"][..], more].concat()
 }
 
-async fn refused(cluster: &DevCluster, arguments: &[&str], why: &str) {
-    let output = cluster.operator(arguments).await;
-    assert!(!output.status.success() && said(&output).contains(why), "{}", said(&output));
+async fn assert_fails(cluster: &DevCluster, arguments: &[&str], why: &str) {
+    let output = cluster.run_cli(arguments).await;
+    assert!(
+        !output.status.success() && output_text(&output).contains(why),
+        "{}",
+        output_text(&output)
+    );
 }
 
 fn text(path: &Path) -> String {
@@ -35,7 +39,8 @@ fn text(path: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operators_hand_over_and_two_of_three_admit() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let at = |name: &str| text(&cluster.folder().join(name));
     let old = text(&cluster.operator_key);
     let (keys, change) = (["alice", "bob", "carol"].map(&at), at("change.json"));
@@ -45,43 +50,45 @@ async fn operators_hand_over_and_two_of_three_admit() {
             .to_vec();
     for key in &keys {
         let public =
-            told(&cluster, &["cluster", "operators", "public", "--operator-key", key]).await;
+            cli_stdout(&cluster, &["cluster", "operators", "public", "--operator-key", key]).await;
         prepare.extend(["--operator".to_owned(), public]);
     }
     let prepare: Vec<&str> = prepare.iter().map(String::as_str).collect();
-    told(&cluster, &prepare).await;
+    cli_stdout(&cluster, &prepare).await;
     let rotate = ["cluster", "operators", "rotate", "--change", &change];
     // Replacing the operators fails until the old operator and every new one have signed.
     for key in keys.iter().chain([&old]) {
-        refused(&cluster, &rotate, "").await;
+        assert_fails(&cluster, &rotate, "").await;
         let sign = ["cluster", "operators", "sign", "--change", &change, "--yes"];
-        told(&cluster, &[&sign[..], &["--operator-key", key]].concat()).await;
+        cli_stdout(&cluster, &[&sign[..], &["--operator-key", key]].concat()).await;
     }
-    told(&cluster, &rotate).await;
-    let shown = told(&cluster, &["cluster", "operators", "show"]).await;
+    cli_stdout(&cluster, &rotate).await;
+    let shown = cli_stdout(&cluster, &["cluster", "operators", "show"]).await;
     assert!(shown.contains("2 of 3"), "{shown}");
 
-    let newcomer = cluster.newcomer("n2").await;
+    let newcomer = cluster.start_joining_node("n2").await;
     let token = join_token(&cluster, &["--name", "n2"]).await;
     let approving = async {
         while cluster.client().joins().await.expect("the joins").is_empty() {
             sleep(Duration::from_millis(50)).await;
         }
-        refused(&cluster, &approve(&["--operator-key", &old]), "").await;
-        refused(&cluster, &approve(&["--operator-key", &keys[0]]), "").await;
+        assert_fails(&cluster, &approve(&["--operator-key", &old]), "").await;
+        assert_fails(&cluster, &approve(&["--operator-key", &keys[0]]), "").await;
         let signature = at("n2.alice");
-        told(&cluster, &approve(&["--operator-key", &keys[0], "--out", &signature])).await;
+        cli_stdout(&cluster, &approve(&["--operator-key", &keys[0], "--out", &signature])).await;
         assert_eq!(cluster.status().await.nodes.len(), 1, "a signature alone admits nobody");
-        told(&cluster, &approve(&["--operator-key", &keys[2], "--signature", &signature])).await;
+        cli_stdout(&cluster, &approve(&["--operator-key", &keys[2], "--signature", &signature]))
+            .await;
     };
     let (joined, ()) = tokio::join!(newcomer.join(&cluster, &token), approving);
-    assert!(joined.status.success(), "{}", said(&joined));
+    assert!(joined.status.success(), "{}", output_text(&joined));
     figure("operators who signed", 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_ca_fails_no_caller_with_the_bundle() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+async fn ca_rotation_does_not_affect_clients_with_the_bundle() {
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let trusting = |ca: &str| -> Client {
         let node = &cluster.nodes[0];
         Client::builder([node.address.clone()])
@@ -93,8 +100,8 @@ async fn another_ca_fails_no_caller_with_the_bundle() {
             .expect("the address is good")
     };
     let old = fs::read_to_string(&cluster.ca).expect("the CA is a file");
-    told(&cluster, &["cluster", "rotate-ca", "--after", "3s"]).await;
-    let bundle = told(&cluster, &["cluster", "ca"]).await;
+    cli_stdout(&cluster, &["cluster", "rotate-ca", "--after", "3s"]).await;
+    let bundle = cli_stdout(&cluster, &["cluster", "ca"]).await;
     assert!(bundle.starts_with(old.trim()), "the one that issues comes first");
     let new = bundle[old.trim().len()..].trim().to_owned();
     assert!(new.starts_with("-----BEGIN CERTIFICATE-----"), "{bundle}");
@@ -115,7 +122,7 @@ async fn another_ca_fails_no_caller_with_the_bundle() {
     let only_old = trusting(&old).with_deadline(Duration::from_secs(1)).cluster().await;
     assert!(only_old.is_err(), "a caller without the new CA does not get through");
     fs::write(&cluster.ca, &bundle).expect("written");
-    told(&cluster, &["cluster", "rotate-ca", "--finish"]).await;
-    assert_eq!(told(&cluster, &["cluster", "ca"]).await, new);
+    cli_stdout(&cluster, &["cluster", "rotate-ca", "--finish"]).await;
+    assert_eq!(cli_stdout(&cluster, &["cluster", "ca"]).await, new);
     figure("calls with the bundle, each with its own handshake, none failed", calls);
 }

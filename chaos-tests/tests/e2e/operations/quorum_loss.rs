@@ -5,11 +5,11 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
 use chaos_tests::history::Outcome;
-use chaos_tests::joining_node::{run, said};
+use chaos_tests::joining_node::{output_text, run};
 use chaos_tests::random::Random;
-use chaos_tests::workload::{Amount, Caller, Load, Value};
+use chaos_tests::workload::{Caller, Load, LoadSize, Value};
 use crypto::sign::OperatorKey;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
@@ -20,10 +20,10 @@ use crate::e2e::support::{clients, figure, size, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_makes_a_new_cluster() {
-    let amount = Amount { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let amount = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let mut load = Load::values(&cluster, clients(4), amount, Random::seed());
-    let ledger = load.ledger.clone();
+    let ledger = load.acknowledged.clone();
     until("values are made", Duration::from_mins(10), || ledger.size().1 >= amount.values).await;
     load.stop().await;
     cluster.await_caught_up().await;
@@ -31,31 +31,31 @@ async fn a_survivor_makes_a_new_cluster() {
     let survivor = (cluster.leader().await + 1) % 3;
     let (other, last) = ((survivor + 1) % 3, (survivor + 2) % 3);
 
-    refuses(&cluster, survivor, &[], "is in use by another strongroom server").await;
+    assert_recover_fails(&cluster, survivor, &[], "is in use by another strongroom server").await;
     cluster.kill(survivor);
-    cluster.await_end(survivor).await;
-    refuses(&cluster, survivor, &[], "with this node that is a quorum").await;
+    cluster.await_exit(survivor).await;
+    assert_recover_fails(&cluster, survivor, &[], "with this node that is a quorum").await;
     cluster.kill(other);
-    cluster.await_end(other).await;
+    cluster.await_exit(other).await;
     let here = format!("an answer came from {}", cluster.nodes[last].name);
-    refuses(&cluster, survivor, &[], &here).await;
+    assert_recover_fails(&cluster, survivor, &[], &here).await;
     cluster.kill(last);
-    cluster.await_end(last).await;
+    cluster.await_exit(last).await;
     let both = [&*cluster.nodes[other].name, &cluster.nodes[last].name].map(str::to_owned);
-    refuses(&cluster, survivor, &[], "does not say that nothing is left there").await;
+    assert_recover_fails(&cluster, survivor, &[], "does not say that nothing is left there").await;
     let one = [both[0].clone()];
-    refuses(&cluster, survivor, &one, "does not say that nothing is left there").await;
+    assert_recover_fails(&cluster, survivor, &one, "does not say that nothing is left there").await;
     let unknown = [both[0].clone(), "n9".to_owned()];
-    refuses(&cluster, survivor, &unknown, "n9 is no other voter").await;
+    assert_recover_fails(&cluster, survivor, &unknown, "n9 is no other voter").await;
     let foreign = cluster.folder().join("stranger.pem");
     let key = OperatorKey::generate().expect("randomness");
     std::fs::write(&foreign, key.to_pem().as_bytes()).expect("written");
     let refused = recover(&cluster, survivor, &both, &foreign).await;
-    assert!(said(&refused).contains("0 operators signed"), "{}", said(&refused));
+    assert!(output_text(&refused).contains("0 operators signed"), "{}", output_text(&refused));
 
     let began = Instant::now();
     let recovered = recover(&cluster, survivor, &both, &cluster.operator_key).await;
-    assert!(recovered.status.success(), "{}", said(&recovered));
+    assert!(recovered.status.success(), "{}", output_text(&recovered));
     let told: serde_json::Value = serde_json::from_slice(&recovered.stdout).expect("JSON");
     assert_ne!(told["cluster_id"], before.cluster_id.as_str());
     assert_eq!(told["lineage_id"], before.lineage_id.as_str());
@@ -63,16 +63,16 @@ async fn a_survivor_makes_a_new_cluster() {
     cluster.restart(survivor).await;
     figure("seconds until the survivor serves", began.elapsed().as_secs());
     let values = ledger.values();
-    all_open(&load, &cluster, survivor, &values).await;
+    assert_all_decrypt(&load, &cluster, survivor, &values).await;
 
     // Add two new nodes to replace the lost ones.
     for name in ["n4", "n5"] {
-        let newcomer = cluster.newcomer(name).await;
+        let newcomer = cluster.start_joining_node(name).await;
         let id = admit(&cluster, &newcomer).await;
-        newcomer.becomes(&mut cluster, id);
+        newcomer.add_to_cluster(&mut cluster, id);
     }
     let mine = [survivor, 3, 4];
-    let whole = await_whole(&cluster, survivor, &mine).await;
+    let whole = await_healthy(&cluster, survivor, &mine).await;
     figure("keys rotated", whole.succession.as_ref().map_or(0, |before| before.rotated));
 
     // If the lost nodes return, they form the old cluster again and must stay separate from the new
@@ -96,7 +96,7 @@ async fn a_survivor_makes_a_new_cluster() {
         sleep(Duration::from_millis(100)).await;
     }
     for node in mine {
-        all_open(&load, &cluster, node, &values).await;
+        assert_all_decrypt(&load, &cluster, node, &values).await;
     }
     figure("values that decrypt on every node", values.len());
 }
@@ -116,15 +116,19 @@ async fn recover(cluster: &DevCluster, node: usize, gone: &[String], key: &Path)
 }
 
 /// Asserts that `recover` fails with the message `why` and leaves `node.json` unchanged.
-async fn refuses(cluster: &DevCluster, node: usize, gone: &[String], why: &str) {
+async fn assert_recover_fails(cluster: &DevCluster, node: usize, gone: &[String], why: &str) {
     let file = cluster.nodes[node].data_dir.join("node.json");
     let before = std::fs::read(&file).expect("it is a member");
     let refused = recover(cluster, node, gone, &cluster.operator_key).await;
-    assert!(!refused.status.success() && said(&refused).contains(why), "{}", said(&refused));
+    assert!(
+        !refused.status.success() && output_text(&refused).contains(why),
+        "{}",
+        output_text(&refused)
+    );
     assert_eq!(std::fs::read(&file).expect("it is a member"), before);
 }
 
-async fn all_open(load: &Load, cluster: &DevCluster, node: usize, values: &[Value]) {
+async fn assert_all_decrypt(load: &Load, cluster: &DevCluster, node: usize, values: &[Value]) {
     let caller: Caller = load.caller(cluster, 1000);
     for value in values {
         let opened = caller.decrypt(node, value).await;
@@ -134,7 +138,7 @@ async fn all_open(load: &Load, cluster: &DevCluster, node: usize, values: &[Valu
 
 /// Waits until every node is a voter with the current KEK, and every key has been rewrapped and
 /// rotated.
-async fn await_whole(cluster: &DevCluster, ask: usize, nodes: &[usize]) -> ClusterStatus {
+async fn await_healthy(cluster: &DevCluster, ask: usize, nodes: &[usize]) -> ClusterStatus {
     let give_up = Instant::now() + Duration::from_mins(2);
     loop {
         let status = cluster.direct(ask).cluster().await.expect("it answers");
@@ -145,7 +149,7 @@ async fn await_whole(cluster: &DevCluster, ask: usize, nodes: &[usize]) -> Clust
             && status.kek.rewrapped == status.kek.total
             && status.survives.nodes == 1
         {
-            crate::e2e::audit::log::is_continued(&cluster.direct(ask), "recovered").await;
+            crate::e2e::audit::log::assert_log_continues(&cluster.direct(ask), "recovered").await;
             return status;
         }
         assert!(Instant::now() < give_up, "the cluster is not whole: {status:?}");

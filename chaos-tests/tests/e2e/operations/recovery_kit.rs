@@ -4,19 +4,24 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
-use chaos_tests::joining_node::said;
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
+use chaos_tests::joining_node::output_text;
 
 use crate::e2e::support::figure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_kit_is_made_drilled_and_dropped() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, hsm: Hsm::SoftHsm, ..Plan::default() }).await;
+    let cluster = DevCluster::start(&ClusterOptions {
+        nodes: 1,
+        hsm: Hsm::SoftHsm,
+        ..ClusterOptions::default()
+    })
+    .await;
     let out = cluster.folder().join("kit");
     let (out_dir, operator) = (text(&out), text(&cluster.operator_key));
     let make = ["recovery-kit", "create", "--shares", "3", "--threshold", "2", "--out", &out_dir];
-    let made = cluster.operator(&[&make[..], &["--operator-key", &operator]].concat()).await;
-    assert!(made.status.success(), "{}", said(&made));
+    let made = cluster.run_cli(&[&make[..], &["--operator-key", &operator]].concat()).await;
+    assert!(made.status.success(), "{}", output_text(&made));
 
     let mut files: Vec<_> = fs::read_dir(&out).expect("it reads").flatten().collect();
     files.sort_by_key(fs::DirEntry::file_name);
@@ -40,19 +45,23 @@ async fn a_kit_is_made_drilled_and_dropped() {
         (drill(&[&shares[1], &shares[2]]), true),
     ] {
         let arguments: Vec<&str> = chosen.iter().map(String::as_str).collect();
-        let drilled = cluster.operator(&arguments).await;
-        assert_eq!(drilled.status.success(), works, "{arguments:?}: {}", said(&drilled));
+        let drilled = cluster.run_cli(&arguments).await;
+        assert_eq!(drilled.status.success(), works, "{arguments:?}: {}", output_text(&drilled));
     }
     let status = cluster.status().await;
     assert!(status.recovery_kits.iter().all(|kit| kit.escrowed), "{status:?}");
 
     let kit = &status.recovery_kits[0].id;
-    let dropped = cluster.operator(&["recovery-kit", "drop", kit, "--yes"]).await;
-    assert!(dropped.status.success(), "{}", said(&dropped));
+    let dropped = cluster.run_cli(&["recovery-kit", "drop", kit, "--yes"]).await;
+    assert!(dropped.status.success(), "{}", output_text(&dropped));
     let arguments = drill(&[&shares[0], &shares[1]]);
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    let drilled = cluster.operator(&arguments).await;
-    assert!(said(&drilled).contains("wraps nothing to the kit"), "{}", said(&drilled));
+    let drilled = cluster.run_cli(&arguments).await;
+    assert!(
+        output_text(&drilled).contains("wraps nothing to the kit"),
+        "{}",
+        output_text(&drilled)
+    );
     figure("drills", 5);
 }
 

@@ -14,18 +14,20 @@ use std::process::Output;
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::released::Release;
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Stored, binary};
+use chaos_tests::dev_cluster::{ClusterArchive, DevCluster, Hsm, binary};
 use chaos_tests::isolated;
-use chaos_tests::joining_node::{Home, run, said};
+use chaos_tests::joining_node::{NodeFiles, output_text, run};
 use client::Client;
 use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 use wire::{Binding, Caller, KeyState, Time};
 
-use self::expectations::{Kept, assert_probes, holds, open_all, opened, stored};
-use crate::e2e::support::audit::{eventually, typed};
-use crate::e2e::support::callers::Person;
+use self::expectations::{
+    Expectations, assert_expectations, assert_probes, count_verified, decrypt_all, stored,
+};
+use crate::e2e::support::audit::{eventually, run_cli};
+use crate::e2e::support::callers::TestCaller;
 use crate::e2e::support::until_status;
 
 /// Identifies an archived cluster from an earlier release, and its file of expected contents.
@@ -43,13 +45,13 @@ const UNCOMMITTED_0_1: Fixture = Fixture { name: "uncommitted", ..SOFTHSM_0_1 };
 const EMBEDDED_0_2: Fixture = Fixture { release: Release::V0_2, ..EMBEDDED_0_1 };
 
 impl Fixture {
-    fn kept(self) -> Kept {
-        Kept::read(self.release, &format!("{}.json", self.name))
+    fn expectations(self) -> Expectations {
+        Expectations::read(self.release, &format!("{}.json", self.name))
     }
 
-    fn archive(self, suffix: &str) -> Stored {
+    fn archive(self, suffix: &str) -> ClusterArchive {
         let archive = stored(self.release, &format!("{}{suffix}.tar.xz", self.name));
-        Stored { archive, nodes: 3, base_port: self.base_port }
+        ClusterArchive { archive, nodes: 3, base_port: self.base_port }
     }
 }
 
@@ -133,14 +135,14 @@ async fn a_backup_of_0_2_restores() {
 }
 
 async fn opens(test: &str, fixture: Fixture) {
-    let kept = &fixture.kept();
+    let kept = &fixture.expectations();
     if !isolated::enter(module_path!(), test, kept.at) {
         return;
     }
     let cluster = DevCluster::reopen(&binary(), &fixture.archive("-clean"), &[]).await;
-    holds(&cluster, kept).await;
+    assert_expectations(&cluster, kept).await;
     assert_probes(&cluster, kept, 0).await;
-    agree(&cluster).await;
+    await_same_state(&cluster).await;
     kit_opens(&cluster).await;
     a_node_joins(&cluster, "n4", &kept.join_token, true).await;
     if let Some(granted) = &kept.granted {
@@ -150,7 +152,7 @@ async fn opens(test: &str, fixture: Fixture) {
 }
 
 async fn opens_killed(test: &str, fixture: Fixture, replay: Replay) {
-    let kept = &fixture.kept();
+    let kept = &fixture.expectations();
     if !isolated::enter(module_path!(), test, kept.at) {
         return;
     }
@@ -159,7 +161,7 @@ async fn opens_killed(test: &str, fixture: Fixture, replay: Replay) {
         cluster.set_program(&fixture.release.program());
         cluster.bring_back(2).await;
         cluster.await_caught_up().await;
-        agree(&cluster).await;
+        await_same_state(&cluster).await;
         cluster.terminate(2);
         cluster.set_program(&binary());
         cluster.restart(2).await;
@@ -167,19 +169,20 @@ async fn opens_killed(test: &str, fixture: Fixture, replay: Replay) {
         cluster.bring_back(2).await;
     }
     cluster.await_caught_up().await;
-    holds(&cluster, kept).await;
+    assert_expectations(&cluster, kept).await;
     assert_probes(&cluster, kept, 2).await;
     assert!(!kept.late.is_empty(), "nothing was made late");
-    assert_eq!(opened(&cluster, kept, &kept.late).await, kept.late.len());
+    assert_eq!(count_verified(&cluster, kept, &kept.late).await, kept.late.len());
     works_in_the_newest_format(&cluster, fixture.release, kept).await;
-    agree(&cluster).await;
+    await_same_state(&cluster).await;
 }
 
-async fn works_in_the_newest_format(cluster: &DevCluster, release: Release, kept: &Kept) {
-    newest_format(cluster).await;
+async fn works_in_the_newest_format(cluster: &DevCluster, release: Release, kept: &Expectations) {
+    await_newest_format(cluster).await;
     match release {
         Release::V0_1 => {
-            old_tokens_keep_their_reach(cluster, &kept.tokens.operator, &kept.tokens.user).await;
+            old_tokens_keep_their_permissions(cluster, &kept.tokens.operator, &kept.tokens.user)
+                .await;
         }
         Release::V0_2 => audit_log_continues(cluster),
     }
@@ -189,17 +192,17 @@ async fn works_in_the_newest_format(cluster: &DevCluster, release: Release, kept
 /// audit log extends them.
 fn audit_log_continues(cluster: &DevCluster) {
     for export in ["audit.jsonl", "audit-tiles"] {
-        typed(cluster, &format!("audit verify data/beside/{export} --whole"), 0);
+        run_cli(cluster, &format!("audit verify data/beside/{export} --whole"), 0);
     }
-    typed(cluster, "audit export --tiles now", 0);
-    typed(cluster, "audit verify now --whole --checkpoint data/beside/audit-tiles/checkpoint", 0);
+    run_cli(cluster, "audit export --tiles now", 0);
+    run_cli(cluster, "audit verify now --whole --checkpoint data/beside/audit-tiles/checkpoint", 0);
 }
 
 /// The archived leader has uncommitted entries that no other node has. With the longest log it is
 /// re-elected, and the current binary must commit them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_only_the_leader_had_is_committed() {
-    let kept = UNCOMMITTED_0_1.kept();
+    let kept = UNCOMMITTED_0_1.expectations();
     if !isolated::enter(module_path!(), "what_only_the_leader_had_is_committed", kept.at) {
         return;
     }
@@ -212,14 +215,14 @@ async fn what_only_the_leader_had_is_committed() {
     }
     cluster.bring_back(away).await;
     cluster.await_caught_up().await;
-    holds(&cluster, &kept).await;
-    agree(&cluster).await;
+    assert_expectations(&cluster, &kept).await;
+    await_same_state(&cluster).await;
 }
 
 /// Opens an archived cluster with the clock a year ahead. Keys due for destruction are destroyed,
 /// and nothing else is lost.
 async fn opens_after_a_year(test: &str, fixture: Fixture) {
-    let kept = fixture.kept();
+    let kept = fixture.expectations();
     let later = Time(kept.at.0 + 370 * 24 * 3_600_000);
     if !isolated::enter(module_path!(), test, later) {
         return;
@@ -239,13 +242,13 @@ async fn opens_after_a_year(test: &str, fixture: Fixture) {
             sleep(Duration::from_millis(50)).await;
         }
     }
-    assert_eq!(opened(&cluster, &kept, &kept.values).await, kept.values.len());
-    agree(&cluster).await;
+    assert_eq!(count_verified(&cluster, &kept, &kept.values).await, kept.values.len());
+    await_same_state(&cluster).await;
 }
 
 /// Restores a backup made by an earlier release, using its tombstone list and recovery kit shares.
 async fn backup_restores(test: &str, fixture: Fixture) {
-    let kept = fixture.kept();
+    let kept = fixture.expectations();
     if !isolated::enter(module_path!(), test, kept.at) {
         return;
     }
@@ -260,7 +263,7 @@ async fn backup_restores(test: &str, fixture: Fixture) {
     assert_eq!(shown["cluster_id"], kept.cluster["cluster_id"], "{shown}");
     assert_eq!(shown["keys"], kept.keys.len() - kept.created_after_backup.len(), "{shown}");
 
-    let home = Home::make(&scratch.path().join("r1"), "r1", Hsm::Embedded);
+    let home = NodeFiles::create(&scratch.path().join("r1"), "r1", Hsm::Embedded);
     let mut restore = Command::new(binary());
     restore.arg("restore").arg("--config").arg(&home.config).arg("--from").arg(&backup);
     restore.arg("--identity").arg(identity);
@@ -283,13 +286,13 @@ async fn backup_restores(test: &str, fixture: Fixture) {
     }
     let mut values = kept.values.clone();
     values.retain(|[key, ..]| !kept.created_after_backup.contains(key));
-    assert_eq!(open_all(std::slice::from_ref(&client), &kept, &values).await, values.len());
+    assert_eq!(decrypt_all(std::slice::from_ref(&client), &kept, &values).await, values.len());
     if let Some(backup) = &kept.key_backup {
         // This key is newer than the cluster backup, so it can only be restored from its single-key
         // backup.
-        let root = Person { client, principal: String::new() };
-        root.call("GET /v1/keys/ed25519").await.is("not_found");
-        root.ask("POST /v1/keys/restore", json!({"backup": backup})).await.ok();
+        let root = TestCaller { client, principal: String::new() };
+        root.call("GET /v1/keys/ed25519").await.assert_code("not_found");
+        root.send("POST /v1/keys/restore", json!({"backup": backup})).await.ok();
         let probe = kept.probes.iter().find(|probe| probe.path == "/v1/keys/ed25519/verify");
         probe.expect("the release signed with the key").assert_holds(&root).await;
     }
@@ -298,7 +301,7 @@ async fn backup_restores(test: &str, fixture: Fixture) {
 
 /// Waits until all nodes are at the same log index, asserting that equal indexes have equal state
 /// digests.
-pub(crate) async fn agree(cluster: &DevCluster) {
+pub(crate) async fn await_same_state(cluster: &DevCluster) {
     let give_up = Instant::now() + Duration::from_secs(30);
     loop {
         let status = cluster.status().await;
@@ -318,7 +321,7 @@ pub(crate) async fn agree(cluster: &DevCluster) {
 }
 
 /// Waits until the fully upgraded cluster has switched to the newest state format.
-pub(crate) async fn newest_format(cluster: &DevCluster) {
+pub(crate) async fn await_newest_format(cluster: &DevCluster) {
     until_status(cluster, "the newest format", Duration::from_secs(30), |status| {
         let newest = status.nodes.iter().filter_map(|node| node.format_max).max();
         status.format_switch.is_none() && newest == Some(status.format)
@@ -328,11 +331,15 @@ pub(crate) async fn newest_format(cluster: &DevCluster) {
 
 /// Checks that tokens from release 0.1 keep their permissions after an upgrade: the operator can
 /// still grant any role, and the user is limited to the `default` namespace.
-pub(crate) async fn old_tokens_keep_their_reach(cluster: &DevCluster, operator: &str, user: &str) {
-    let root = Person::first(cluster);
+pub(crate) async fn old_tokens_keep_their_permissions(
+    cluster: &DevCluster,
+    operator: &str,
+    user: &str,
+) {
+    let root = TestCaller::root(cluster);
     let (operator, user) = (root.with_token(operator), root.with_token(user));
     assert_eq!(root.call("GET /v1/cluster/settings").await.ok()["minting"], "open");
-    let held = async |who: &Person| {
+    let held = async |who: &TestCaller| {
         let caller: Caller =
             serde_json::from_value(who.call("GET /v1/auth/self").await.ok()).unwrap();
         let line = |it: &Binding| format!("{} {} {}", it.role, it.scope, it.inherited);
@@ -343,11 +350,11 @@ pub(crate) async fn old_tokens_keep_their_reach(cluster: &DevCluster, operator: 
     assert_eq!(held(&user).await, ["user namespace:default false".to_owned()].into());
 
     root.key("default", json!({"name": "upgraded"})).await;
-    let minted = operator.ask("POST /v1/tokens", json!({"name": "t", "roles": ["user"]})).await;
-    root.holding(&minted.ok()).encrypt("default", "upgraded").await.ok();
+    let minted = operator.send("POST /v1/tokens", json!({"name": "t", "roles": ["user"]})).await;
+    root.with_token_from(&minted.ok()).encrypt("default", "upgraded").await.ok();
     user.encrypt("default", "upgraded").await.ok();
     root.namespace("later").await;
-    user.encrypt("later", "k").await.is("forbidden");
+    user.encrypt("later", "k").await.assert_code("forbidden");
     root.encrypt("later", "k").await.ok();
 
     let admins = root.call("GET /v1/cluster/bindings?role=admin").await.ok();
@@ -357,7 +364,7 @@ pub(crate) async fn old_tokens_keep_their_reach(cluster: &DevCluster, operator: 
     root.call(&format!("DELETE /v1/cluster/bindings/{}", binding["id"].as_str().unwrap()))
         .await
         .ok();
-    operator.call("GET /v1/cluster/policies").await.is("forbidden");
+    operator.call("GET /v1/cluster/policies").await.assert_code("forbidden");
     operator.call("GET /v1/cluster").await.ok();
 }
 
@@ -365,14 +372,14 @@ async fn kit_opens(cluster: &DevCluster) {
     let shares = shares(&cluster.data().join("beside/kit"));
     let [_, second, third] = &shares[..] else { panic!("three shares: {shares:?}") };
     let drill = ["recovery-kit", "drill", "--share", text(second), "--share", text(third)];
-    succeeded(cluster.operator(&drill).await);
+    succeeded(cluster.run_cli(&drill).await);
 
     let (sealed, plain) = (cluster.data().join("beside/plan.sealed"), "beside/plan.txt");
     if !sealed.exists() {
         return;
     }
     let out = cluster.folder().join("plan");
-    succeeded(cluster.operator(&["decrypt", text(&sealed), "--out", text(&out)]).await);
+    succeeded(cluster.run_cli(&["decrypt", text(&sealed), "--out", text(&out)]).await);
     let same =
         fs::read(out).expect("written") == fs::read(cluster.data().join(plain)).expect("kept");
     assert!(same, "the envelope file opens as other bytes");
@@ -380,7 +387,7 @@ async fn kit_opens(cluster: &DevCluster) {
 
 /// Joins a node with a stored join token and, if it needs approval, with a stored operator key.
 async fn a_node_joins(cluster: &DevCluster, name: &str, token: &str, approved: bool) {
-    let newcomer = cluster.newcomer(name).await;
+    let newcomer = cluster.start_joining_node(name).await;
     let approve = async {
         let give_up = Instant::now() + Duration::from_mins(1);
         while approved && cluster.client().joins().await.expect("it answers").is_empty() {
@@ -390,7 +397,7 @@ async fn a_node_joins(cluster: &DevCluster, name: &str, token: &str, approved: b
         if approved {
             let key = text(&cluster.operator_key);
             let approve = ["cluster", "approve", name, "--yes", "--operator-key", key];
-            succeeded(cluster.operator(&approve).await);
+            succeeded(cluster.run_cli(&approve).await);
         }
     };
     let (joined, ()) = tokio::join!(newcomer.join(cluster, token), approve);
@@ -409,6 +416,6 @@ fn text(path: &Path) -> &str {
 }
 
 fn succeeded(output: Output) -> String {
-    assert!(output.status.success(), "{}", said(&output));
+    assert!(output.status.success(), "{}", output_text(&output));
     String::from_utf8(output.stdout).expect("text")
 }

@@ -4,25 +4,25 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
-use chaos_tests::joining_node::{health, join_command, run, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::joining_node::{health, join_command, output_text, run};
 use chaos_tests::random::Random;
-use chaos_tests::workload::{Amount, Load};
+use chaos_tests::workload::{Load, LoadSize};
 use tokio::time::{Instant, sleep};
 use wire::{HsmState, NodeId};
 
-use crate::e2e::operations::join::{await_whole, join_token};
-use crate::e2e::support::{clients, figure, judge, lost, size, until, until_status};
+use crate::e2e::operations::join::{await_healthy, join_token};
+use crate::e2e::support::{check_history, clients, count_lost, figure, size, until, until_status};
 
 /// Replaces the leader's HSM with an empty one. After `join --replace` the node is a member again
 /// under the same name, and every key still decrypts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_destroyed_hsm_is_replaced_by_one_command() {
     let seed = Random::seed();
-    let mut cluster = DevCluster::start(&Plan::default()).await;
-    let amount = Amount { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 100) };
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let amount = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 100) };
     let mut load = Load::values(&cluster, clients(4), amount, seed);
-    let ledger = load.ledger.clone();
+    let ledger = load.acknowledged.clone();
     until("keys and values are made", Duration::from_mins(10), || {
         ledger.size() >= (amount.keys, amount.values / 2)
     })
@@ -35,12 +35,12 @@ async fn a_destroyed_hsm_is_replaced_by_one_command() {
     destroy_hsm(&mut cluster, node).await;
     let seen = begun.elapsed();
     let joined = replace(&cluster, node, &token, &["--replace"]).await;
-    assert!(joined.status.success(), "{}", said(&joined));
+    assert!(joined.status.success(), "{}", output_text(&joined));
     let new: NodeId = String::from_utf8_lossy(&joined.stdout).trim().parse().expect("a node id");
     assert_ne!(new, old, "ids are not used again");
     cluster.nodes[node].id = new;
     let serves = begun.elapsed();
-    await_whole(&cluster).await;
+    await_healthy(&cluster).await;
     let whole = begun.elapsed();
 
     let status = cluster.status().await;
@@ -52,16 +52,16 @@ async fn a_destroyed_hsm_is_replaced_by_one_command() {
     }
     until("the values are made", Duration::from_mins(10), || ledger.size().1 >= amount.values)
         .await;
-    cluster.lead(node).await;
+    cluster.make_leader(node).await;
     load.stop().await;
-    let lost = lost(&cluster, &load, 0).await;
+    let lost = count_lost(&cluster, &load, 0).await;
     figure("keys", ledger.size().0);
     figure("values", ledger.size().1);
     figure("lost", lost);
     figure("ms until the loss was seen and the new HSM was in place", seen.as_millis());
     figure("ms until the node served again, from the loss", serves.as_millis());
     figure("ms until it votes and all is under a KEK of its slot", whole.as_millis());
-    judge("hsm-replaced", seed, &load.recorder.history());
+    check_history("hsm-replaced", seed, &load.recorder.history());
     assert_eq!(lost, 0);
 
     // After a restart the node keeps its new identity, and the old member does not reappear.
@@ -74,33 +74,33 @@ async fn a_destroyed_hsm_is_replaced_by_one_command() {
 /// and replaces its old membership.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_volume_joins_anew_without_an_operator() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let token = admitting_token(&cluster, 2).await;
     for node in [2, 2] {
         let old = cluster.nodes[node].id;
         cluster.kill(node);
-        cluster.await_end(node).await;
+        cluster.await_exit(node).await;
         empty(&cluster.nodes[node].data_dir);
         cluster.start_again(node).await;
         await_phase(&cluster, node, "uninitialised").await;
         let begun = Instant::now();
         let joined = replace(&cluster, node, &token, &[]).await;
-        assert!(joined.status.success(), "{}", said(&joined));
+        assert!(joined.status.success(), "{}", output_text(&joined));
         let new: NodeId = String::from_utf8_lossy(&joined.stdout).trim().parse().expect("an id");
         cluster.nodes[node].id = new;
-        await_whole(&cluster).await;
+        await_healthy(&cluster).await;
         figure("ms until a node without its volume was whole", begun.elapsed().as_millis());
         let ids: Vec<_> = cluster.status().await.nodes.iter().map(|node| node.id).collect();
         assert!(ids.len() == 3 && !ids.contains(&old), "{ids:?}");
     }
     // A third join fails, because the token allowed only two.
     cluster.kill(1);
-    cluster.await_end(1).await;
+    cluster.await_exit(1).await;
     empty(&cluster.nodes[1].data_dir);
     cluster.start_again(1).await;
     await_phase(&cluster, 1, "uninitialised").await;
     let refused = replace(&cluster, 1, &token, &[]).await;
-    assert!(said(&refused).contains("used up"), "{}", said(&refused));
+    assert!(output_text(&refused).contains("used up"), "{}", output_text(&refused));
 }
 
 /// Creates a pre-approved join token for any of the cluster's node names, as a `StatefulSet` would
@@ -141,7 +141,7 @@ async fn destroy_hsm(cluster: &mut DevCluster, node: usize) {
         }
         None => {
             cluster.kill(node);
-            cluster.await_end(node).await;
+            cluster.await_exit(node).await;
             let folder = cluster.nodes[node].config.parent().expect("a folder").to_owned();
             fs::remove_file(folder.join("token")).expect("the token is there");
             cluster.start_again(node).await;
@@ -158,7 +158,7 @@ async fn await_phase(cluster: &DevCluster, node: usize, phase: &str) {
         if found == phase {
             return;
         }
-        assert!(Instant::now() < give_up, "it is {found}, not {phase}: {}", said(&output));
+        assert!(Instant::now() < give_up, "it is {found}, not {phase}: {}", output_text(&output));
         sleep(Duration::from_millis(50)).await;
     }
 }

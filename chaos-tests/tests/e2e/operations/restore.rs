@@ -12,10 +12,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, binary};
-use chaos_tests::joining_node::{Home, Newcomer, run_within, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, binary};
+use chaos_tests::joining_node::{JoiningNode, NodeFiles, output_text, run_within};
 use client::Client;
-use crypto::backup::{Decrypting, Identities};
+use crypto::backup::{DecryptingReader, Identities};
 use tokio::process::Command;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -24,13 +24,13 @@ use wire::{Bytes64, CreateKey, Decrypt, Encrypt, KeyState, ScheduleDestruction, 
 use crate::e2e::support::{clients, figure, size, until};
 
 /// Background clients that repeatedly create a key and encrypt one value with it.
-struct Work {
+struct KeyLoad {
     stop: Arc<AtomicBool>,
     made: Arc<AtomicUsize>,
     callers: JoinSet<BTreeMap<String, Vec<u8>>>,
 }
 
-impl Work {
+impl KeyLoad {
     fn start(client: &Client, prefix: &'static str, callers: u32, enough: usize) -> Self {
         let (stop, made) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
         let begun = Arc::new(AtomicUsize::new(0));
@@ -89,12 +89,12 @@ fn text(path: &Path) -> &str {
 }
 
 fn succeeded(output: &Output) -> String {
-    assert!(output.status.success(), "{}", said(output));
+    assert!(output.status.success(), "{}", output_text(output));
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
 /// The timeout for commands that process the whole state, allowing for slow disks.
-const LONG_MAX: Duration = Duration::from_mins(10);
+const LONG_TIMEOUT: Duration = Duration::from_mins(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_is_lost_but_a_backup_and_the_kit() {
@@ -104,10 +104,10 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     let (identity, backup) = (place("identity"), place("cluster.age"));
     let (tombstones, operator, kit) = (place("tombstones"), place("operator.pem"), place("kit"));
 
-    let cluster = DevCluster::start(&Plan::default()).await;
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.client_with(Duration::from_secs(20));
     fs::copy(&cluster.operator_key, &operator).expect("operators keep their own");
-    let ok = async |arguments: &[&str]| succeeded(&cluster.operator(arguments).await);
+    let ok = async |arguments: &[&str]| succeeded(&cluster.run_cli(arguments).await);
     ok(&[
         "recovery-kit",
         "create",
@@ -124,7 +124,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     let recipient = ok(&["backup", "keygen", "--out", text(&identity)]).await;
 
     let began = Instant::now();
-    let work = Work::start(&client, "key", clients(16), keys);
+    let work = KeyLoad::start(&client, "key", clients(16), keys);
     until("keys are made", Duration::from_mins(20), || work.made() >= keys).await;
     let mut values = work.end(false).await;
     figure("keys made, each with a value", values.len());
@@ -144,10 +144,10 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     client.schedule_destruction("key-1", &at_once).await.expect("scheduled");
     await_destroyed(&client, "key-1").await;
 
-    let others = Work::start(&client, "load", clients(8), usize::MAX);
+    let others = KeyLoad::start(&client, "load", clients(8), usize::MAX);
     let began = Instant::now();
     let arguments = ["backup", "--recipient", &recipient, "--out", text(&backup)];
-    succeeded(&run_within(LONG_MAX, &mut cluster.operator_command(&arguments)).await);
+    succeeded(&run_within(LONG_TIMEOUT, &mut cluster.cli_command(&arguments)).await);
     figure("seconds to back up", format!("{:.1}", began.elapsed().as_secs_f64()));
     drop(others.end(true).await);
 
@@ -163,11 +163,11 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
 
     let bytes = fs::read(&backup).expect("the backup");
     figure("bytes of the backup", bytes.len());
-    let opened = flipped(&bytes, &identity, flips);
+    let opened = undetected_flips(&bytes, &identity, flips);
     assert!(opened.is_empty(), "opened with a byte flipped at {opened:?}");
-    figure("flipped bytes that were refused, of as many", flips.max(FIRST));
+    figure("flipped bytes that were refused, of as many", flips.max(EXHAUSTIVE_PREFIX_BYTES));
 
-    let home = Home::make(&place("r1"), "r1", Hsm::from_environment());
+    let home = NodeFiles::create(&place("r1"), "r1", Hsm::from_environment());
     let shares: Vec<PathBuf> = shares(&kit);
     // `recovery-kit drill` checks in advance whether the shares can restore this backup.
     let drill = async |shares: &[PathBuf]| -> Output {
@@ -177,13 +177,13 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         for share in shares {
             command.arg("--share").arg(share);
         }
-        run_within(LONG_MAX, &mut command).await
+        run_within(LONG_TIMEOUT, &mut command).await
     };
     let refused = drill(&shares[..1]).await;
-    assert!(!refused.status.success(), "{}", said(&refused));
+    assert!(!refused.status.success(), "{}", output_text(&refused));
     succeeded(&drill(&shares[1..]).await);
 
-    let restore = async |home: &Home, backup: &Path, kit_shares: &[PathBuf]| -> Output {
+    let restore = async |home: &NodeFiles, backup: &Path, kit_shares: &[PathBuf]| -> Output {
         let mut command = Command::new(binary());
         command.arg("restore").arg("--config").arg(&home.config).arg("--from").arg(backup);
         command.arg("--identity").arg(&identity).arg("--tombstones").arg(&tombstones);
@@ -191,7 +191,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         for share in kit_shares {
             command.arg("--kit-share").arg(share);
         }
-        run_within(LONG_MAX, &mut command).await
+        run_within(LONG_TIMEOUT, &mut command).await
     };
     // `restore` rejects a corrupted backup without writing anything.
     let damaged = place("damaged.age");
@@ -200,26 +200,30 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         copy[number * (bytes.len() - 1) / 7] ^= 0x10;
         fs::write(&damaged, copy).expect("written");
         let refused = restore(&home, &damaged, &shares[..2]).await;
-        assert!(!refused.status.success(), "{}", said(&refused));
+        assert!(!refused.status.success(), "{}", output_text(&refused));
         assert!(!home.data_dir.exists(), "something was written");
     }
     for (given, why) in [(0, "has a share of it"), (1, "are needed")] {
         let refused = restore(&home, &backup, &shares[..given]).await;
-        assert!(!refused.status.success() && said(&refused).contains(why), "{}", said(&refused));
+        assert!(
+            !refused.status.success() && output_text(&refused).contains(why),
+            "{}",
+            output_text(&refused)
+        );
         assert!(!home.data_dir.join("node.json").exists());
     }
 
     // Without recovery kit shares, restoring onto an unrelated HSM fails. Repeat it to check that
     // the command always exits cleanly.
-    let foreign = Home::make(&place("foreign"), "foreign", Hsm::SoftHsm);
+    let foreign = NodeFiles::create(&place("foreign"), "foreign", Hsm::SoftHsm);
     for _ in 0..size("CHAOS_REFUSALS", 5) {
         let refused = restore(&foreign, &backup, &[]).await;
-        assert_eq!(refused.status.code(), Some(1), "{}: {}", refused.status, said(&refused));
+        assert_eq!(refused.status.code(), Some(1), "{}: {}", refused.status, output_text(&refused));
     }
 
     let began = Instant::now();
     let restored = restore(&home, &backup, &shares[1..]).await;
-    assert!(restored.status.success(), "{}", said(&restored));
+    assert!(restored.status.success(), "{}", output_text(&restored));
     figure("seconds to restore", format!("{:.1}", began.elapsed().as_secs_f64()));
     let told: serde_json::Value = serde_json::from_slice(&restored.stdout).expect("JSON");
     assert_eq!(told["from_cluster_id"], old.as_str());
@@ -247,7 +251,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         values.remove(name);
     }
     let began = Instant::now();
-    let opened = open_all(&client, &values).await;
+    let opened = decrypt_all(&client, &values).await;
     assert_eq!(opened, values.len());
     figure("values that decrypt", opened);
     figure("seconds to decrypt them", began.elapsed().as_secs());
@@ -271,22 +275,22 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         sleep(Duration::from_millis(100)).await;
     }
     figure("seconds until three nodes vote and every key is rotated", began.elapsed().as_secs());
-    crate::e2e::audit::log::is_continued(&client, "restored").await;
-    assert_eq!(open_all(&client, &values).await, values.len());
+    crate::e2e::audit::log::assert_log_continues(&client, "restored").await;
+    assert_eq!(decrypt_all(&client, &values).await, values.len());
     for name in values.keys().take(100).chain([&"key-0".to_owned()]) {
         assert_eq!(client.key(name).await.expect("it is there").primary_version, 2, "{name}");
     }
 }
 
 /// The corruption test flips a bit in each of this many leading backup bytes, and samples the rest.
-const FIRST: usize = 4096;
+const EXHAUSTIVE_PREFIX_BYTES: usize = 4096;
 
 /// Corrupts the backup at many offsets, one at a time, and returns those at which it still
 /// decrypted.
-fn flipped(bytes: &[u8], identity: &Path, flips: usize) -> Vec<usize> {
+fn undetected_flips(bytes: &[u8], identity: &Path, flips: usize) -> Vec<usize> {
     let identities = fs::read_to_string(identity).expect("the identity");
     let spread = (0..flips).map(|number| number * (bytes.len() - 1) / flips.max(1));
-    let all: Vec<usize> = (0..FIRST.min(bytes.len())).chain(spread).collect();
+    let all: Vec<usize> = (0..EXHAUSTIVE_PREFIX_BYTES.min(bytes.len())).chain(spread).collect();
     let next = AtomicUsize::new(0);
     std::thread::scope(|scope| {
         let threads: Vec<_> = (0..2)
@@ -296,7 +300,7 @@ fn flipped(bytes: &[u8], identity: &Path, flips: usize) -> Vec<usize> {
                     let (mut copy, mut passed) = (bytes.to_vec(), Vec::new());
                     while let Some(at) = all.get(next.fetch_add(1, Ordering::Relaxed)) {
                         copy[*at] ^= 1;
-                        let opened = Decrypting::start(&identities, &copy[..]);
+                        let opened = DecryptingReader::start(&identities, &copy[..]);
                         let whole = opened.is_ok_and(|mut opened| {
                             std::io::copy(&mut opened, &mut std::io::sink()).is_ok()
                         });
@@ -328,7 +332,7 @@ async fn await_destroyed(client: &Client, name: &str) {
 }
 
 /// Returns how many of the ciphertexts decrypt to their original plaintext.
-async fn open_all(client: &Client, values: &BTreeMap<String, Vec<u8>>) -> usize {
+async fn decrypt_all(client: &Client, values: &BTreeMap<String, Vec<u8>>) -> usize {
     let all: Vec<_> = values.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
     let (all, next) = (Arc::new(all), Arc::new(AtomicUsize::new(0)));
     let mut callers = JoinSet::new();
@@ -359,12 +363,12 @@ async fn open_all(client: &Client, values: &BTreeMap<String, Vec<u8>>) -> usize 
 /// Joins a new node in the normal way, with a join token and an operator's signature.
 async fn join(
     client: &Client,
-    first: &Home,
+    first: &NodeFiles,
     folder: &Path,
     name: &str,
     operator: &Path,
-) -> Newcomer {
-    let newcomer = Home::make(folder, name, Hsm::from_environment()).serve().await;
+) -> JoiningNode {
+    let newcomer = NodeFiles::create(folder, name, Hsm::from_environment()).serve().await;
     let wanted = wire::CreateJoinToken {
         name: Some(name.into()),
         name_pattern: None,
@@ -393,7 +397,7 @@ async fn join(
             sleep(Duration::from_millis(50)).await;
         }
     };
-    let (joined, ()) = tokio::join!(run_within(LONG_MAX, &mut command), approve);
+    let (joined, ()) = tokio::join!(run_within(LONG_TIMEOUT, &mut command), approve);
     succeeded(&joined);
     newcomer
 }

@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::history::Outcome;
 use chaos_tests::random::Random;
-use chaos_tests::workload::{Amount, Load};
+use chaos_tests::workload::{Load, LoadSize};
 use tokio::time::{Instant, sleep};
 
-use crate::e2e::support::{clients, figure, judge, size, until};
+use crate::e2e::support::{check_history, clients, figure, size, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_planned_transfer_fails_no_request() {
     let seed = Random::seed();
     let transfers = size("CHAOS_TRANSFERS", 3);
-    let cluster = DevCluster::start(&Plan::default()).await;
-    let amount = Amount { keys: 20, values: 1_000 };
+    let cluster = DevCluster::start(&ClusterOptions::default()).await;
+    let amount = LoadSize { keys: 20, values: 1_000 };
     let mut load = Load::values(&cluster, clients(8), amount, seed);
-    let ledger = load.ledger.clone();
+    let ledger = load.acknowledged.clone();
     until("values are made", Duration::from_mins(1), || ledger.size().1 > 20).await;
 
     for transfer in 0..transfers {
@@ -40,22 +40,23 @@ async fn a_planned_transfer_fails_no_request() {
     figure("requests", history.0.len());
     figure("requests failed", failed.len());
     figure("slowest request", format!("{} ms", slowest / 1_000_000));
-    judge("transfer", seed, &history);
+    check_history("transfer", seed, &history);
     assert!(failed.is_empty(), "{} requests failed, the first: {:?}", failed.len(), failed[0]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_decrypts_as_leader() {
-    let cluster = DevCluster::start(&Plan { nodes: 5, ..Plan::default() }).await;
-    let load = Load::values(&cluster, 0, Amount { keys: 0, values: 0 }, 0);
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 5, ..ClusterOptions::default() }).await;
+    let load = Load::values(&cluster, 0, LoadSize { keys: 0, values: 0 }, 0);
     let mut caller = load.caller(&cluster, 0);
     assert!(matches!(caller.create(0, "travels").await, Outcome::Ok(_)));
     let (_, value) = caller.encrypt(0, "travels", 100).await;
     let value = value.expect("encrypted");
     for node in 0..cluster.nodes.len() {
-        cluster.lead(node).await;
+        cluster.make_leader(node).await;
         let outcome = caller.decrypt(node, &value).await;
         assert!(matches!(outcome, Outcome::Ok(_)), "node {node} leads: {outcome:?}");
     }
-    judge("every-leader", 0, &load.recorder.history());
+    check_history("every-leader", 0, &load.recorder.history());
 }

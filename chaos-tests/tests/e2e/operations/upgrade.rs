@@ -5,19 +5,21 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use chaos_tests::dev_cluster::released::{Release, Start};
+use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
 use chaos_tests::dev_cluster::{DevCluster, binary};
 use chaos_tests::history::{Action, Outcome};
 use chaos_tests::random::Random;
-use chaos_tests::workload::{Amount, Caller, Load, Value};
+use chaos_tests::workload::{Caller, Load, LoadSize, Value};
 use serde_json::json;
 use tokio::task::JoinSet;
 use wire::{Code, CreateKey, CreateToken, TokenRole};
 
-use crate::e2e::operations::released::{agree, newest_format, old_tokens_keep_their_reach};
-use crate::e2e::support::audit::typed;
-use crate::e2e::support::callers::Person;
-use crate::e2e::support::{clients, figure, judge, size, until_status};
+use crate::e2e::operations::released::{
+    await_newest_format, await_same_state, old_tokens_keep_their_permissions,
+};
+use crate::e2e::support::audit::run_cli;
+use crate::e2e::support::callers::TestCaller;
+use crate::e2e::support::{check_history, clients, figure, size, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_0_1_is_upgraded_and_back() {
@@ -33,56 +35,59 @@ async fn upgrade_and_back(release: Release) {
     let released = release.program();
     let seed = Random::seed();
     let rounds = size("CHAOS_ROUNDS", 1);
-    let mut cluster = DevCluster::start_of(&Start::of(&released)).await;
+    let mut cluster = DevCluster::start_release(&ReleaseOptions::new(&released)).await;
     let format = cluster.status().await.format;
     let mut tokens = Vec::new();
     for role in [TokenRole::Operator, TokenRole::User] {
         let new = CreateToken { name: "old".into(), roles: vec![role], ..CreateToken::default() };
         tokens.push(cluster.client().create_token(&new).await.expect("a token").token);
     }
-    let load = Load::values(&cluster, 0, Amount { keys: 0, values: 0 }, seed);
-    let work = Work::start(&cluster, &load, clients(16));
+    let load = Load::values(&cluster, 0, LoadSize { keys: 0, values: 0 }, seed);
+    let work = RetryingLoad::start(&cluster, &load, clients(16));
 
     let (new, began) = (binary(), Instant::now());
     let mut exchanged = 0;
     for _ in 0..rounds {
         for (node, program) in [(0, &new), (1, &new), (1, &released), (0, &released)] {
-            exchange(&mut cluster, node, program, &work).await;
+            restart_with(&mut cluster, node, program, &work).await;
             exchanged += 1;
             match release {
                 Release::V0_1 => format_4_is_rejected(&cluster).await,
                 Release::V0_2 => format_4_works_through_every_node(&cluster, exchanged).await,
             }
             format_5_is_rejected(&cluster).await;
-            agree(&cluster).await;
+            await_same_state(&cluster).await;
             let now = cluster.status().await.format;
             assert_eq!(now, format, "there is no way back for the old nodes");
         }
     }
     for node in 0..cluster.nodes.len() {
-        exchange(&mut cluster, node, &new, &work).await;
+        restart_with(&mut cluster, node, &new, &work).await;
         exchanged += 1;
     }
-    newest_format(&cluster).await;
+    await_newest_format(&cluster).await;
     let taken = Some(Code::AlreadyExists);
-    assert_eq!(capitals(&cluster).await, [None, taken, taken], "the first makes it");
+    assert_eq!(create_capitalized_key(&cluster).await, [None, taken, taken], "the first makes it");
     let took = began.elapsed();
     let done = work.stop().await;
     match release {
-        Release::V0_1 => old_tokens_keep_their_reach(&cluster, &tokens[0], &tokens[1]).await,
+        Release::V0_1 => old_tokens_keep_their_permissions(&cluster, &tokens[0], &tokens[1]).await,
         Release::V0_2 => {
-            let root = Person::first(&cluster);
+            let root = TestCaller::root(&cluster);
             root.with_token(&tokens[0]).call("GET /v1/cluster").await.ok();
             root.with_token(&tokens[1]).encrypt("default", "Payments").await.ok();
-            root.with_token(&tokens[1]).call("GET /v1/cluster/policies").await.is("forbidden");
+            root.with_token(&tokens[1])
+                .call("GET /v1/cluster/policies")
+                .await
+                .assert_code("forbidden");
         }
     }
-    typed(&cluster, "audit export --tiles log", 0);
-    typed(&cluster, "audit verify log --whole", 0);
+    run_cli(&cluster, "audit export --tiles log", 0);
+    run_cli(&cluster, "audit verify log --whole", 0);
     cluster.await_caught_up().await;
-    agree(&cluster).await;
+    await_same_state(&cluster).await;
 
-    let lost = done.lost(&cluster, &load).await;
+    let lost = done.count_lost(&cluster, &load).await;
     figure("nodes exchanged under load, forward and back", exchanged);
     figure("time", format!("{} s", took.as_secs()));
     figure("requests", done.requests);
@@ -93,7 +98,7 @@ async fn upgrade_and_back(release: Release) {
     figure("acknowledged and lost", lost);
     let newest = cluster.status().await.format;
     figure("format of the state, before and after", format!("{format}, {newest}"));
-    judge("upgrade", seed, &load.recorder.history());
+    check_history("upgrade", seed, &load.recorder.history());
     assert_eq!(lost, 0, "what was acknowledged must outlive an upgrade");
     assert!(done.failed.is_empty(), "failed twice: {:?}", &done.failed[..done.failed.len().min(5)]);
     assert!(done.requests > 0 && !done.keys.is_empty() && !done.values.is_empty());
@@ -101,9 +106,14 @@ async fn upgrade_and_back(release: Release) {
 
 /// Gracefully restarts a node with another binary, then waits until the cluster can again tolerate
 /// a failure, as the manual prescribes.
-async fn exchange(cluster: &mut DevCluster, node: usize, program: &std::path::Path, work: &Work) {
+async fn restart_with(
+    cluster: &mut DevCluster,
+    node: usize,
+    program: &std::path::Path,
+    work: &RetryingLoad,
+) {
     cluster.terminate(node);
-    cluster.await_end(node).await;
+    cluster.await_exit(node).await;
     work.away.store(node, Ordering::Relaxed);
     cluster.set_program(program);
     cluster.restart(node).await;
@@ -113,14 +123,14 @@ async fn exchange(cluster: &mut DevCluster, node: usize, program: &std::path::Pa
 }
 
 async fn format_4_is_rejected(cluster: &DevCluster) {
-    for code in capitals(cluster).await {
+    for code in create_capitalized_key(cluster).await {
         let refused = matches!(code, Some(Code::InvalidArgument | Code::WrongState));
         assert!(refused, "the old nodes do not know such names: {code:?}");
     }
     for node in 0..cluster.nodes.len() {
         let tenant = json!({"name": "early"});
-        let made = Person::first(cluster).at(node).ask("POST /v1/namespaces", tenant).await;
-        assert_ne!(made.word(), "ok", "the old nodes do not know namespaces");
+        let made = TestCaller::root(cluster).at(node).send("POST /v1/namespaces", tenant).await;
+        assert_ne!(made.code(), "ok", "the old nodes do not know namespaces");
     }
 }
 
@@ -132,20 +142,20 @@ async fn format_5_is_rejected(cluster: &DevCluster) {
         "kind": "jwt", "url": "https://id.invalid", "audiences": ["a"], "keys": [],
         "groups": {"claim": "groups"}, "options": {"require_groups": true},
     });
-    cluster.lead(0).await;
+    cluster.make_leader(0).await;
     for node in 0..cluster.nodes.len() {
         for (route, body) in [
             ("POST /v1/audit/sinks", &sink),
             ("PUT /v1/issuers/early", &issuer),
             ("POST /v1/issuers/early/check", &json!({"jwt": "a"})),
         ] {
-            let response = Person::first(cluster).at(node).ask(route, body.clone()).await;
+            let response = TestCaller::root(cluster).at(node).send(route, body.clone()).await;
             assert!(
                 ["wrong_state", "not_found", "malformed"]
                     .iter()
-                    .any(|code| response.word() == *code),
+                    .any(|code| response.code() == *code),
                 "{route}: {}",
-                response.word()
+                response.code()
             );
         }
     }
@@ -154,15 +164,17 @@ async fn format_5_is_rejected(cluster: &DevCluster) {
 /// Each node leads in turn, so that requests, responses and errors cross between the versions in both directions.
 async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
     for leader in 0..cluster.nodes.len() {
-        cluster.lead(leader).await;
+        cluster.make_leader(leader).await;
         for node in 0..cluster.nodes.len() {
             let (root, tenant) =
-                (Person::first(cluster).at(node), format!("t{step}-{leader}-{node}"));
+                (TestCaller::root(cluster).at(node), format!("t{step}-{leader}-{node}"));
             // This also creates the key `k`.
             root.namespace(&tenant).await;
             root.encrypt(&tenant, "k").await.ok();
-            root.encrypt(&tenant, "missing").await.is("not_found");
-            root.ask("POST /v1/namespaces", json!({"name": tenant})).await.is("already_exists");
+            root.encrypt(&tenant, "missing").await.assert_code("not_found");
+            root.send("POST /v1/namespaces", json!({"name": tenant}))
+                .await
+                .assert_code("already_exists");
             root.call("GET /v1/audit/entries/0").await.ok();
         }
     }
@@ -170,7 +182,7 @@ async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
 
 /// Tries to create a key with a capital letter in its name through each node, which needs state
 /// format 4. Returns each error code, or `None` on success.
-async fn capitals(cluster: &DevCluster) -> Vec<Option<Code>> {
+async fn create_capitalized_key(cluster: &DevCluster) -> Vec<Option<Code>> {
     let key = CreateKey { name: "Payments".into(), ..CreateKey::default() };
     let mut said = Vec::new();
     for node in 0..cluster.nodes.len() {
@@ -181,15 +193,15 @@ async fn capitals(cluster: &DevCluster) -> Vec<Option<Code>> {
 }
 
 /// Background clients that retry a failed request once, on another node.
-struct Work {
-    callers: JoinSet<Done>,
+struct RetryingLoad {
+    callers: JoinSet<LoadReport>,
     stop: Arc<AtomicBool>,
     /// The node that is restarting. Retries avoid it, as a load balancer would.
     away: Arc<AtomicUsize>,
 }
 
 #[derive(Debug, Default)]
-struct Done {
+struct LoadReport {
     requests: usize,
     repeated: usize,
     /// Requests that failed twice, with both outcomes.
@@ -198,14 +210,14 @@ struct Done {
     values: Vec<Value>,
 }
 
-enum Asked {
+enum LoadRequest {
     Create(String),
     Act(String, Action),
     Encrypt(String),
     Decrypt(Value),
 }
 
-impl Work {
+impl RetryingLoad {
     fn start(cluster: &DevCluster, load: &Load, clients: u32) -> Self {
         let (stop, away) =
             (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(usize::MAX)));
@@ -214,10 +226,10 @@ impl Work {
             let caller = load.caller(cluster, number);
             let (stop, away, nodes) = (Arc::clone(&stop), Arc::clone(&away), cluster.nodes.len());
             callers.spawn(async move {
-                let mut one = One { caller, away, nodes, done: Done::default() };
+                let mut one = LoadClient { caller, away, nodes, done: LoadReport::default() };
                 while !stop.load(Ordering::Relaxed) {
-                    let asked = one.next(number);
-                    one.ask(asked).await;
+                    let request = one.next(number);
+                    one.send_with_retry(request).await;
                 }
                 one.done
             });
@@ -225,10 +237,11 @@ impl Work {
         Self { callers, stop, away }
     }
 
-    async fn stop(self) -> Done {
+    async fn stop(self) -> LoadReport {
         self.stop.store(true, Ordering::Relaxed);
-        let mut all = Done::default();
-        for Done { requests, repeated, failed, keys, values } in self.callers.join_all().await {
+        let mut all = LoadReport::default();
+        for LoadReport { requests, repeated, failed, keys, values } in self.callers.join_all().await
+        {
             all.requests += requests;
             all.repeated += repeated;
             all.failed.extend(failed);
@@ -239,36 +252,36 @@ impl Work {
     }
 }
 
-struct One {
+struct LoadClient {
     caller: Caller,
     away: Arc<AtomicUsize>,
     nodes: usize,
-    done: Done,
+    done: LoadReport,
 }
 
-impl One {
+impl LoadClient {
     /// Picks the next request: 10% create a key, 10% rotate one, and the rest describe, encrypt or
     /// decrypt.
-    fn next(&mut self, number: u32) -> Asked {
-        let (random, Done { keys, values, .. }) = (&mut self.caller.random, &self.done);
+    fn next(&mut self, number: u32) -> LoadRequest {
+        let (random, LoadReport { keys, values, .. }) = (&mut self.caller.random, &self.done);
         let share = random.within(0..100);
         if keys.is_empty() || share < 10 {
-            return Asked::Create(format!("u{number}-{}", self.done.requests));
+            return LoadRequest::Create(format!("u{number}-{}", self.done.requests));
         }
         let key = keys[random.index(keys.len())].clone();
         match share {
-            10..20 => Asked::Act(key, Action::Rotate),
-            20..30 => Asked::Act(key, Action::Describe),
-            30..50 => Asked::Encrypt(key),
-            _ if values.is_empty() => Asked::Encrypt(key),
-            _ => Asked::Decrypt(values[random.index(values.len())].clone()),
+            10..20 => LoadRequest::Act(key, Action::Rotate),
+            20..30 => LoadRequest::Act(key, Action::Describe),
+            30..50 => LoadRequest::Encrypt(key),
+            _ if values.is_empty() => LoadRequest::Encrypt(key),
+            _ => LoadRequest::Decrypt(values[random.index(values.len())].clone()),
         }
     }
 
-    async fn ask(&mut self, asked: Asked) {
+    async fn send_with_retry(&mut self, request: LoadRequest) {
         self.done.requests += 1;
         let node = self.caller.any_node();
-        let first = self.once(node, &asked).await;
+        let first = self.attempt(node, &request).await;
         if let Outcome::Ok(_) = first {
             return;
         }
@@ -276,17 +289,21 @@ impl One {
         let away = self.away.load(Ordering::Relaxed);
         let mut others = (1..self.nodes).map(|next| (node + next) % self.nodes);
         let other = others.find(|other| *other != away).expect("one of two is there");
-        let second = self.once(other, &asked).await;
+        let second = self.attempt(other, &request).await;
         // `already_exists` on a retry means that the first attempt succeeded but its response was
         // lost.
         let made = matches!(&second, Outcome::Refused(code) if code == "already_exists");
-        match asked {
-            Asked::Create(key) if made && first == Outcome::Unknown => self.done.keys.push(key),
+        match request {
+            LoadRequest::Create(key) if made && first == Outcome::Unknown => {
+                self.done.keys.push(key)
+            }
             _ if matches!(second, Outcome::Ok(_)) => {}
-            Asked::Create(key) => self.failed(format!("create {key}"), first, second),
-            Asked::Act(key, action) => self.failed(format!("{action:?} {key}"), first, second),
-            Asked::Encrypt(key) => self.failed(format!("encrypt with {key}"), first, second),
-            Asked::Decrypt(value) => {
+            LoadRequest::Create(key) => self.failed(format!("create {key}"), first, second),
+            LoadRequest::Act(key, action) => {
+                self.failed(format!("{action:?} {key}"), first, second)
+            }
+            LoadRequest::Encrypt(key) => self.failed(format!("encrypt with {key}"), first, second),
+            LoadRequest::Decrypt(value) => {
                 self.failed(format!("decrypt with {}", value.key), first, second);
             }
         }
@@ -296,30 +313,30 @@ impl One {
         self.done.failed.push((what, [first, second]));
     }
 
-    async fn once(&mut self, node: usize, asked: &Asked) -> Outcome {
-        match asked {
-            Asked::Create(key) => {
+    async fn attempt(&mut self, node: usize, request: &LoadRequest) -> Outcome {
+        match request {
+            LoadRequest::Create(key) => {
                 let outcome = self.caller.create(node, key).await;
                 if let Outcome::Ok(_) = outcome {
                     self.done.keys.push(key.clone());
                 }
                 outcome
             }
-            Asked::Act(key, action) => self.caller.act(node, key, *action).await,
-            Asked::Encrypt(key) => {
+            LoadRequest::Act(key, action) => self.caller.act(node, key, *action).await,
+            LoadRequest::Encrypt(key) => {
                 let (outcome, value) = self.caller.encrypt(node, key, 64).await;
                 self.done.values.extend(value);
                 outcome
             }
-            Asked::Decrypt(value) => self.caller.decrypt(node, value).await,
+            LoadRequest::Decrypt(value) => self.caller.decrypt(node, value).await,
         }
     }
 }
 
-impl Done {
+impl LoadReport {
     /// Reads back each acknowledged key and ciphertext through a random node, and returns the
     /// number of failures.
-    async fn lost(&self, cluster: &DevCluster, load: &Load) -> usize {
+    async fn count_lost(&self, cluster: &DevCluster, load: &Load) -> usize {
         let left = Arc::new(Mutex::new((self.keys.clone(), self.values.clone())));
         let mut readers = JoinSet::new();
         for number in 0..16 {

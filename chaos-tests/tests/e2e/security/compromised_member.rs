@@ -4,60 +4,63 @@
 use std::fs;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
-use chaos_tests::joining_node::said;
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
+use chaos_tests::joining_node::output_text;
 use client::{Client, Repeat, Request};
 use http::Method;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep};
-use transport::Lane;
+use transport::Channel;
 use wire::{Code, CreateKey};
 
 use crate::e2e::operations::join::join_token;
 use crate::e2e::support::faulty_member::{FaultyMember, forwarded, introduction};
 use crate::e2e::support::{figure, long_wait, size, trim_zeros, until, until_status};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const FAULTY: usize = 2;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_member_stops_no_cluster() {
-    let mut cluster = DevCluster::start(&Plan { hsm: Hsm::Embedded, ..Plan::default() }).await;
-    let faulty = FaultyMember::of(&cluster, FAULTY).await;
-    cluster.lead(0).await;
-    changes(&cluster, "treasure").await;
-    what_is_stored_opens_nothing(&cluster, &faulty).await;
+async fn one_faulty_member_cannot_stop_the_cluster() {
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { hsm: Hsm::Embedded, ..ClusterOptions::default() })
+            .await;
+    let faulty = FaultyMember::impersonate(&cluster, FAULTY).await;
+    cluster.make_leader(0).await;
+    assert_writable(&cluster, "treasure").await;
+    stored_values_are_not_credentials(&cluster, &faulty).await;
     votes_depose_no_leader(&cluster, &faulty).await;
-    a_reminder_ends_no_node(&mut cluster, &faulty).await;
+    a_false_rollback_claim_stops_no_node(&mut cluster, &faulty).await;
     a_removed_member_stays_out(&mut cluster, &faulty).await;
 }
 
-async fn changes(cluster: &DevCluster, name: &str) {
+async fn assert_writable(cluster: &DevCluster, name: &str) {
     let create = CreateKey { name: name.into(), ..CreateKey::default() };
     cluster
         .client()
-        .with_deadline(LIMIT)
+        .with_deadline(WAIT_TIMEOUT)
         .create_key(&create)
         .await
         .expect("the cluster takes a change");
 }
 
-async fn what_is_stored_opens_nothing(cluster: &DevCluster, faulty: &FaultyMember) {
+async fn stored_values_are_not_credentials(cluster: &DevCluster, faulty: &FaultyMember) {
     let show = |credential| forwarded("show_key", &credential, &json!({"name": "treasure"}));
-    let shown =
-        faulty.hears(0, Lane::Forward, show(json!({"Bearer": cluster.token.as_bytes()}))).await;
+    let shown = faulty
+        .send_for_text(0, Channel::Forward, show(json!({"Bearer": cluster.token.as_bytes()})))
+        .await;
     assert!(shown.contains("treasure"), "with the text of a token it is served: {shown}");
     let ticket = join_token(cluster, &["--name", "n9"]).await;
-    let unknown = faulty.hears(0, Lane::Join, faulty.apply("sj.unknown")).await;
-    assert_ne!(faulty.hears(0, Lane::Join, faulty.apply(&ticket)).await, unknown);
+    let unknown = faulty.send_for_text(0, Channel::Join, faulty.join_request("sj.unknown")).await;
+    assert_ne!(faulty.send_for_text(0, Channel::Join, faulty.join_request(&ticket)).await, unknown);
 
     // Take candidate credentials from the Raft log, because everything in the state passes through
     // it, including fields added in future.
     let once =
         Request::new(Method::POST, "/v1/keys/treasure/rotate", Repeat::WithKey("once".into()));
     cluster.client().send(once).await.expect("it is rotated");
-    let log = last_of_log(cluster);
+    let log = log_tail(cluster);
     let digests = [&cluster.token, &ticket].map(|text| Sha256::digest(text).to_vec());
     let has = |value: &[u8]| log.windows(value.len()).any(|window| window == value);
     assert!(has(&digests[1]) && has(b"once"), "the log excerpt must contain the known values");
@@ -68,17 +71,21 @@ async fn what_is_stored_opens_nothing(cluster: &DevCluster, faulty: &FaultyMembe
         for credential in
             [json!({"Bearer": value}), json!({"Bearer": hex.as_bytes()}), json!({"Digest": value})]
         {
-            let heard = faulty.hears(0, Lane::Forward, show(credential)).await;
+            let heard = faulty.send_for_text(0, Channel::Forward, show(credential)).await;
             assert!(
                 heard.contains("Unauthenticated") || heard.contains("NotServed"),
                 "{hex}: {heard}"
             );
         }
-        let older = faulty.hears(0, Lane::Forward, [&[1], value].concat()).await;
+        let older = faulty.send_for_text(0, Channel::Forward, [&[1], value].concat()).await;
         assert!(older.contains("end with format 4"), "{hex}: {older}");
         let secret = ticket.split('.').nth(2).expect("a join token has one");
         for token in [hex.clone(), ticket.replace(secret, &hex)] {
-            assert_eq!(faulty.hears(0, Lane::Join, faulty.apply(&token)).await, unknown, "{hex}");
+            assert_eq!(
+                faulty.send_for_text(0, Channel::Join, faulty.join_request(&token)).await,
+                unknown,
+                "{hex}"
+            );
         }
         presented += 1;
     }
@@ -90,7 +97,7 @@ async fn what_is_stored_opens_nothing(cluster: &DevCluster, faulty: &FaultyMembe
     figure("stored values presented as credentials, all refused", presented);
 }
 
-fn last_of_log(cluster: &DevCluster) -> Vec<u8> {
+fn log_tail(cluster: &DevCluster) -> Vec<u8> {
     let files = fs::read_dir(cluster.nodes[0].data_dir.join("replica/log")).unwrap().flatten();
     let written = files.map(|file| {
         let mut bytes = fs::read(file.path()).unwrap_or_default();
@@ -104,48 +111,48 @@ fn last_of_log(cluster: &DevCluster) -> Vec<u8> {
 async fn votes_depose_no_leader(cluster: &DevCluster, faulty: &FaultyMember) {
     let term = cluster.status().await.term;
     for node in [0, 1] {
-        let heard = faulty.hears(node, Lane::Raft, faulty.vote(u64::MAX)).await;
+        let heard = faulty.send_for_text(node, Channel::Raft, faulty.vote(u64::MAX)).await;
         assert!(heard.contains("more than 2^32 above"), "{heard}");
         let log = cluster.nodes[node].config.with_file_name("server.log");
         let is_named = || fs::read_to_string(&log).unwrap().contains(&format!("term {}", u64::MAX));
-        until("the term is named in the log", LIMIT, is_named).await;
-        faulty.say(node, Lane::Raft, faulty.vote(term + 100)).await.expect("it is answered");
+        until("the term is named in the log", WAIT_TIMEOUT, is_named).await;
+        faulty.send(node, Channel::Raft, faulty.vote(term + 100)).await.expect("it is answered");
     }
-    changes(cluster, "after-votes").await;
+    assert_writable(cluster, "after-votes").await;
     assert!(cluster.status().await.term < term + 100, "a vote was given under the leader's lease");
 }
 
-async fn a_reminder_ends_no_node(cluster: &mut DevCluster, faulty: &FaultyMember) {
-    faulty.say(1, Lane::Raft, faulty.remind(1000)).await.expect("it is answered");
-    cluster.direct(1).with_deadline(LIMIT).health().await.expect("it runs");
+async fn a_false_rollback_claim_stops_no_node(cluster: &mut DevCluster, faulty: &FaultyMember) {
+    faulty.send(1, Channel::Raft, faulty.claim_past_vote(1000)).await.expect("it is answered");
+    cluster.direct(1).with_deadline(WAIT_TIMEOUT).health().await.expect("it runs");
     let is_over = |status: &wire::ClusterStatus| status.term > 1000 && status.survives.nodes == 1;
-    until_status(cluster, "the doubt ends by itself", LIMIT, is_over).await;
+    until_status(cluster, "the doubt ends by itself", WAIT_TIMEOUT, is_over).await;
 
     // Repeat the false claim with the faulty member offline. The fenced node cannot resync without
     // a quorum, so an operator must unfence it.
-    cluster.lead(0).await;
+    cluster.make_leader(0).await;
     cluster.kill(FAULTY);
-    cluster.await_end(FAULTY).await;
-    faulty.say(1, Lane::Raft, faulty.remind(2000)).await.expect("it is answered");
+    cluster.await_exit(FAULTY).await;
+    faulty.send(1, Channel::Raft, faulty.claim_past_vote(2000)).await.expect("it is answered");
     let (named, give_up) =
-        (format!("node {} says that this node has lost", faulty.id), Instant::now() + LIMIT);
+        (format!("node {} says that this node has lost", faulty.id), Instant::now() + WAIT_TIMEOUT);
     loop {
-        let status = said(&cluster.operator(&["status"]).await);
+        let status = output_text(&cluster.run_cli(&["status"]).await);
         if status.contains(&named) {
             break;
         }
         assert!(Instant::now() < give_up, "{status}");
     }
     let config = cluster.nodes[1].config.to_string_lossy().into_owned();
-    let ended = said(&cluster.operator(&["end-doubt", "--config", &config]).await);
+    let ended = output_text(&cluster.run_cli(&["end-doubt", "--config", &config]).await);
     assert!(ended.contains("votes again"), "{ended}");
-    changes(cluster, "after-reminders").await;
+    assert_writable(cluster, "after-reminders").await;
     assert!(cluster.status().await.term > 2000, "it voted in a term that it was told of");
 }
 
 async fn a_removed_member_stays_out(cluster: &mut DevCluster, faulty: &FaultyMember) {
-    let removed = cluster.operator(&["cluster", "remove", "n3", "--force", "--yes"]).await;
-    assert!(removed.status.success(), "{}", said(&removed));
+    let removed = cluster.run_cli(&["cluster", "remove", "n3", "--force", "--yes"]).await;
+    assert!(removed.status.success(), "{}", output_text(&removed));
     cluster.await_caught_up().await;
     // The node was down when it was removed, so it must learn this from its former peers.
     cluster.nodes[FAULTY].arguments = vec!["--sysexits"];
@@ -153,25 +160,32 @@ async fn a_removed_member_stays_out(cluster: &mut DevCluster, faulty: &FaultyMem
     cluster.start_again(FAULTY).await;
     let term = cluster.status().await.term;
     let mut sent = 0;
-    while cluster.runs(FAULTY) {
+    while cluster.is_running(FAULTY) {
         for (copies, node) in [(1500, 0), (1, 0), (1, 1)] {
-            let heard = faulty.hears(node, Lane::Join, introduction(cluster, FAULTY, copies)).await;
+            let heard = faulty
+                .send_for_text(node, Channel::Join, introduction(cluster, FAULTY, copies))
+                .await;
             // Connection errors are also acceptable, because a non-member's connection is closed
             // after ten seconds.
             let expected = [if copies == 1 { "was removed" } else { "at most 128" }, "connection"];
             assert!(expected.iter().any(|text| heard.contains(text)), "{copies}: {heard}");
             assert!(
-                faulty.say(node, Lane::Raft, faulty.vote(1)).await.is_err(),
+                faulty.send(node, Channel::Raft, faulty.vote(1)).await.is_err(),
                 "it is a member again"
             );
             sent += 1;
         }
-        assert!(started.elapsed() < LIMIT * 2, "the removed node goes on");
+        assert!(started.elapsed() < WAIT_TIMEOUT * 2, "the removed node goes on");
         sleep(Duration::from_millis(10)).await;
     }
     assert!(started.elapsed() > long_wait(10));
     assert_eq!(cluster.nodes[FAULTY].exit_code(), Some(69));
-    assert!(cluster.await_own_end(FAULTY, LIMIT).await.contains("was removed from its cluster"));
+    assert!(
+        cluster
+            .await_self_exit(FAULTY, WAIT_TIMEOUT)
+            .await
+            .contains("was removed from its cluster")
+    );
     assert_eq!(cluster.status().await.term, term, "a leader was deposed");
     figure("introductions of a removed member, without an election", sent);
 }

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, SoftHsm};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, SoftHsm};
 use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHandle};
@@ -19,18 +19,18 @@ use crate::e2e::support::{figure, test_path};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_kek_is_locked_into_every_token() {
-    let plan = Plan { hsm: Hsm::SoftHsm, ..Plan::default() };
+    let plan = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
     let cluster = DevCluster::start(&plan).await;
     for node in &cluster.nodes {
         let hsm = node.hsm.as_ref().expect("a software HSM");
-        ask_token(hsm, &test_path(module_path!(), "look_into_a_token"), &[]);
+        run_with_token(hsm, &test_path(module_path!(), "look_into_a_token"), &[]);
     }
     figure("tokens looked into", cluster.nodes.len());
 }
 
 /// Runs the ignored test `test` in a child process with access to this HSM token, and returns its
 /// stdout.
-pub(crate) fn ask_token(hsm: &SoftHsm, test: &str, files: &[(&str, &Path)]) -> String {
+pub(crate) fn run_with_token(hsm: &SoftHsm, test: &str, files: &[(&str, &Path)]) -> String {
     let asked = Command::new(std::env::current_exe().expect("a test has a path"))
         .args(["--exact", test, "--ignored", "--nocapture"])
         .env("SOFTHSM2_CONF", &hsm.softhsm2_conf)
@@ -75,12 +75,16 @@ fn look_into_a_token() {
     keks.retain(|object| !is_blank(&session, *object));
     assert!(!keks.is_empty(), "a token without a KEK");
     for kek in keks {
-        refuses_everything(&session, kek);
+        assert_locked_down(&session, kek);
     }
     let private = session.find_objects(&[Attribute::Class(ObjectClass::PRIVATE_KEY)]);
     for key in private.expect("a search") {
-        has(&session, key, &[Attribute::Sensitive(true), Attribute::Extractable(false)]);
-        has(&session, key, &[Attribute::Decrypt(false), Attribute::Derive(false)]);
+        assert_attributes(
+            &session,
+            key,
+            &[Attribute::Sensitive(true), Attribute::Extractable(false)],
+        );
+        assert_attributes(&session, key, &[Attribute::Decrypt(false), Attribute::Derive(false)]);
         assert!(
             session
                 .get_attributes(key, &[AttributeType::PrivateExponent])
@@ -100,9 +104,9 @@ fn is_blank(session: &Session, object: ObjectHandle) -> bool {
         && session.encrypt(&Mechanism::AesEcb, object, &[0; 16]).is_err()
 }
 
-fn refuses_everything(session: &Session, kek: ObjectHandle) {
-    has(session, kek, &[Attribute::Sensitive(true), Attribute::Extractable(false)]);
-    has(
+fn assert_locked_down(session: &Session, kek: ObjectHandle) {
+    assert_attributes(session, kek, &[Attribute::Sensitive(true), Attribute::Extractable(false)]);
+    assert_attributes(
         session,
         kek,
         &[Attribute::Wrap(false), Attribute::Unwrap(false), Attribute::Derive(false)],
@@ -135,7 +139,7 @@ fn refuses_everything(session: &Session, kek: ObjectHandle) {
     assert!(unwrapped.is_err(), "the KEK unwraps");
 }
 
-fn has(session: &Session, object: ObjectHandle, expected: &[Attribute]) {
+fn assert_attributes(session: &Session, object: ObjectHandle, expected: &[Attribute]) {
     for attribute in expected {
         let kind = attribute.attribute_type();
         let found = session.get_attributes(object, &[kind]).expect("the attribute can be read");

@@ -6,21 +6,21 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
-use chaos_tests::memory::{AtItsEnd, Hit, search};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
+use chaos_tests::memory::{ExitTrap, Hit, search};
 use tokio::time::{Instant, sleep};
 use wire::{Algorithm, CreateKey, KeyState, ScheduleDestruction};
 
-use crate::e2e::security::secrets::{learn, use_key};
+use crate::e2e::security::secrets::{extract_keys, use_key};
 use crate::e2e::support::{figure, size};
 
 /// How long a node may take to erase a key from memory.
-const SOON: Duration = Duration::from_secs(5);
+const ERASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn keys_leave_the_memory() {
+async fn keys_are_erased_from_memory() {
     let count = size("CHAOS_KEYS", 12);
-    let plan = Plan { hsm: Hsm::SoftHsm, ..Plan::default() };
+    let plan = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
     let mut cluster = DevCluster::bootstrap(&plan).await;
     let client = cluster.client();
     let algorithms = [Algorithm::Aes256Gcm, Algorithm::ChaCha20Poly1305];
@@ -33,14 +33,14 @@ async fn keys_leave_the_memory() {
     let leader = cluster.leader().await;
     use_all(&cluster, leader, &made).await;
     let keys: Vec<Vec<u8>> = {
-        let learned = learn(&cluster, &cluster.status().await.lineage_id, &made);
+        let learned = extract_keys(&cluster, &cluster.status().await.lineage_id, &made);
         made.iter().map(|key| key_of(&learned, &key.name)).collect()
     };
 
     // Positive control: the search must find every key in the leader's locked memory.
-    let hits = look(&cluster, leader, &keys);
+    let hits = find_keys(&cluster, leader, &keys);
     for (number, key) in made.iter().enumerate() {
-        let of_key: Vec<_> = hits.iter().filter(|hit| hit.wanted == number).collect();
+        let of_key: Vec<_> = hits.iter().filter(|hit| hit.pattern == number).collect();
         assert!(of_key.iter().any(|hit| hit.guarded), "{} is not in the vault", key.name);
     }
     let stray = hits.iter().filter(|hit| !hit.guarded).count();
@@ -48,7 +48,7 @@ async fn keys_leave_the_memory() {
     figure("copies found outside the vault", stray);
     assert_eq!(stray, 0, "{hits:?}");
     for other in (0..3).filter(|node| *node != leader) {
-        assert!(look(&cluster, other, &keys).is_empty(), "a follower has keys in its memory");
+        assert!(find_keys(&cluster, other, &keys).is_empty(), "a follower has keys in its memory");
     }
 
     let (disabled, version, destroyed) = (&made[0], &made[1], &made[2]);
@@ -56,8 +56,8 @@ async fn keys_leave_the_memory() {
     client.disable_version(&version.name, 1).await.expect("disabled");
     let soon = ScheduleDestruction::default();
     client.schedule_destruction(&destroyed.name, &soon).await.expect("scheduled");
-    gone(&cluster, leader, &keys[..3], "after they were forbidden").await;
-    assert_eq!(look(&cluster, leader, &keys[3..]).len(), count - 3, "the others stay");
+    await_erased(&cluster, leader, &keys[..3], "after they were forbidden").await;
+    assert_eq!(find_keys(&cluster, leader, &keys[3..]).len(), count - 3, "the others stay");
 
     // Cancel `disable` requests after increasing delays. A committed disable must erase the key
     // even if its client has gone.
@@ -79,22 +79,22 @@ async fn keys_leave_the_memory() {
             }
         }
     }
-    gone(&cluster, leader, &keys, "after their callers hung up").await;
+    await_erased(&cluster, leader, &keys, "after their callers hung up").await;
     for key in &made[3..] {
         client.enable_key(&key.name).await.expect("enabled");
     }
     use_all(&cluster, leader, &made[3..]).await;
 
     let next = (leader + 1) % 3;
-    cluster.lead(next).await;
-    gone(&cluster, leader, &keys, "after its step-down").await;
+    cluster.make_leader(next).await;
+    await_erased(&cluster, leader, &keys, "after its step-down").await;
 
     let left = &made[3..];
     use_all(&cluster, next, left).await;
-    assert_eq!(look(&cluster, next, &keys).len(), left.len());
+    assert_eq!(find_keys(&cluster, next, &keys).len(), left.len());
     let folder = tempfile::tempdir().expect("a folder");
     let process_id = cluster.nodes[next].process_id;
-    let mut end = AtItsEnd::watch(process_id, folder.path());
+    let mut end = ExitTrap::watch(process_id, folder.path());
     cluster.terminate(next);
     tokio::task::block_in_place(|| end.wait());
     let planted = cluster.nodes[next].config.to_string_lossy().into_owned().into_bytes();
@@ -102,7 +102,7 @@ async fn keys_leave_the_memory() {
     wanted.push(planted);
     let hits = search(process_id, &wanted).expect("it reads");
     end.release();
-    let (canaries, found): (Vec<_>, Vec<_>) = hits.iter().partition(|hit| hit.wanted == count);
+    let (canaries, found): (Vec<_>, Vec<_>) = hits.iter().partition(|hit| hit.pattern == count);
     assert!(!canaries.is_empty(), "the search missed the canary");
     assert!(found.is_empty(), "keys are left at the end of the process: {found:?}");
     figure("keys found after disable, after step-down and at the end of the process", found.len());
@@ -121,14 +121,14 @@ fn key_of(learned: &[(String, Vec<u8>)], name: &str) -> Vec<u8> {
     found.expect("every key was learned").1.clone()
 }
 
-fn look(cluster: &DevCluster, node: usize, keys: &[Vec<u8>]) -> Vec<Hit> {
+fn find_keys(cluster: &DevCluster, node: usize, keys: &[Vec<u8>]) -> Vec<Hit> {
     search(cluster.nodes[node].process_id, keys).expect("its memory can be read")
 }
 
-async fn gone(cluster: &DevCluster, node: usize, keys: &[Vec<u8>], when: &str) {
-    let give_up = Instant::now() + SOON;
+async fn await_erased(cluster: &DevCluster, node: usize, keys: &[Vec<u8>], when: &str) {
+    let give_up = Instant::now() + ERASE_TIMEOUT;
     loop {
-        let found = look(cluster, node, keys);
+        let found = find_keys(cluster, node, keys);
         if found.is_empty() {
             return;
         }

@@ -3,34 +3,40 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use chaos_tests::random::Random;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
-use transport::{Bytes, CallError, Lane, Pace};
+use transport::{Bytes, CallError, Channel, UploadTimeouts};
 use wire::CreateKey;
 
 use crate::e2e::support::faulty_member::{FaultyMember, forwarded, introduction, message};
 use crate::e2e::support::flood::connector;
 use crate::e2e::support::{figure, metric, size, until_status};
 
-const LIMIT: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_mutation_harms_a_node() {
     let seed = Random::seed();
-    let mut cluster = DevCluster::start(&Plan { hsm: Hsm::Embedded, ..Plan::default() }).await;
-    let faulty = FaultyMember::of(&cluster, 2).await;
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { hsm: Hsm::Embedded, ..ClusterOptions::default() })
+            .await;
+    let faulty = FaultyMember::impersonate(&cluster, 2).await;
     let create = |name: &str| CreateKey { name: name.into(), ..CreateKey::default() };
     cluster.client().create_key(&create("a")).await.unwrap();
     let each = Duration::from_secs(size("CHAOS_MUTATE_S", 10) as u64) / 5;
     let tls = connector(&cluster.ca, b"http/1.1");
-    for lane in
-        [None, Some(Lane::Forward), Some(Lane::Join), Some(Lane::Snapshot), Some(Lane::Raft)]
-    {
+    for lane in [
+        None,
+        Some(Channel::Forward),
+        Some(Channel::Join),
+        Some(Channel::Snapshot),
+        Some(Channel::Raft),
+    ] {
         let (samples, mut random) = (samples(&cluster, &faulty, lane), Random::new(seed));
         let (end, mut sent, mut taken) = (Instant::now() + each, 0, 0);
         while Instant::now() < end || sent < 100 {
@@ -38,8 +44,8 @@ async fn no_mutation_harms_a_node() {
             let node = random.index(2);
             taken += usize::from(match lane {
                 None => over_http(&tls, &cluster.nodes[node].address, &bytes).await,
-                Some(lane) if is_out_of_bounds(lane, &bytes) => continue,
-                Some(lane) => over_lane(&faulty, node, lane, bytes).await,
+                Some(lane) if must_skip(lane, &bytes) => continue,
+                Some(lane) => over_channel(&faulty, node, lane, bytes).await,
             });
             sent += 1;
         }
@@ -47,19 +53,24 @@ async fn no_mutation_harms_a_node() {
         figure(&format!("mutations, {name}"), format!("{sent}, of which {taken} were well-formed"));
         assert!(taken > 0, "{name}: no sample was accepted as well-formed");
     }
-    cluster.client().with_deadline(LIMIT).create_key(&create("after")).await.expect("it serves");
+    cluster
+        .client()
+        .with_deadline(WAIT_TIMEOUT)
+        .create_key(&create("after"))
+        .await
+        .expect("it serves");
     for node in 0..3 {
-        assert!(cluster.runs(node));
+        assert!(cluster.is_running(node));
         assert_eq!(metric(&cluster, node, "strongroom_panics_total").await, Some(0));
     }
-    until_status(&cluster, "all have one state", LIMIT, |status| {
+    until_status(&cluster, "all have one state", WAIT_TIMEOUT, |status| {
         status.nodes.iter().all(|node| node.state_digest == status.nodes[0].state_digest)
     })
     .await;
 }
 
 /// Returns valid messages to mutate for a peer channel, or for HTTP if the channel is `None`.
-fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Lane>) -> Vec<Vec<u8>> {
+fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Channel>) -> Vec<Vec<u8>> {
     let (token, at) = (&cluster.token, Some((1_u64, 3_u64)));
     // Name another node as leader, because Raft trusts a member that claims to be elected, which is
     // outside the threat model.
@@ -80,7 +91,7 @@ fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Lane>) -> V
             .into_bytes()
         })
         .into(),
-        Some(Lane::Forward) => {
+        Some(Channel::Forward) => {
             let bearer = json!({"Bearer": token.as_bytes()});
             let items = json!({"name": "a", "items": [{"plaintext": [1, 2], "aad": []}]});
             vec![
@@ -88,15 +99,15 @@ fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Lane>) -> V
                 forwarded("encrypt", &bearer, &items),
                 [vec![2], message(0, &())].concat(),
                 [vec![2], message(4, &(&faulty.spki, &["a.test"][..]))].concat(),
-                [vec![2], message(6, &(&faulty.spki, faulty.apply("sj.x")))].concat(),
+                [vec![2], message(6, &(&faulty.spki, faulty.join_request("sj.x")))].concat(),
                 [vec![3], message(3, &0_u8)].concat(),
             ]
         }
-        Some(Lane::Join) => vec![message(0, &()), introduction(cluster, 2, 2), faulty.apply("sj.x")],
+        Some(Channel::Join) => vec![message(0, &()), introduction(cluster, 2, 2), faulty.join_request("sj.x")],
         // A snapshot header starts with a term instead of a variant number, so the `1` here is the
         // term.
-        Some(Lane::Snapshot) => vec![message(1, &(Some(faulty.id), true, at, at, &[&[1_u8][..]][..], &[1_u8][..], ""))],
-        Some(Lane::Raft) => vec![
+        Some(Channel::Snapshot) => vec![message(1, &(Some(faulty.id), true, at, at, &[&[1_u8][..]][..], &[1_u8][..], ""))],
+        Some(Channel::Raft) => vec![
             message(0, &(leader, at, &[((1_u64, 4_u64), 0_u8)][..], at)),
             faulty.vote(1),
             message(2, &(own, at, false)),
@@ -109,14 +120,14 @@ fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Lane>) -> V
 
 /// Whether a mutated message must not be sent: a claim of lost state can need operator action and
 /// is tested separately, and an address change would make the node dial that address.
-fn is_out_of_bounds(lane: Lane, bytes: &[u8]) -> bool {
+fn must_skip(lane: Channel, bytes: &[u8]) -> bool {
     let variant = |from: usize| Some(postcard::take_from_bytes::<u32>(bytes.get(from..)?).ok()?.0);
     match lane {
-        Lane::Raft => variant(1) == Some(6),
-        Lane::Forward => {
+        Channel::Raft => variant(1) == Some(6),
+        Channel::Forward => {
             matches!((bytes.first(), variant(2)), (Some(2), Some(5)) | (Some(3), Some(4)))
         }
-        Lane::Snapshot | Lane::Join => false,
+        Channel::Snapshot | Channel::Join => false,
     }
 }
 
@@ -137,21 +148,22 @@ fn mutated(sample: &[u8], random: &mut Random) -> Vec<u8> {
     bytes
 }
 
-async fn over_lane(faulty: &FaultyMember, node: usize, lane: Lane, bytes: Vec<u8>) -> bool {
+async fn over_channel(faulty: &FaultyMember, node: usize, lane: Channel, bytes: Vec<u8>) -> bool {
     let shown = hex::encode(&bytes);
-    let answer = if lane == Lane::Snapshot {
-        let ((id, address), pace) = (&faulty.nodes[node], Pace { chunk: LIMIT, answer: LIMIT });
+    let answer = if lane == Channel::Snapshot {
+        let ((id, address), pace) =
+            (&faulty.nodes[node], UploadTimeouts { chunk: WAIT_TIMEOUT, response: WAIT_TIMEOUT });
         let body =
             futures_util::stream::iter([Ok(Bytes::from([b"SRSNAP01", &bytes[..]].concat()))]);
         faulty.peers.send(*id, address, bytes.into(), body, pace).await
     } else {
-        faulty.say(node, lane, bytes).await
+        faulty.send(node, lane, bytes).await
     };
     match answer {
         Ok(_) => true,
         // An error about the snapshot file's contents means that the message header was accepted.
-        Err(CallError::Refused(why)) => {
-            lane == Lane::Snapshot
+        Err(CallError::Rejected(why)) => {
+            lane == Channel::Snapshot
                 && ["block", "fill whole buffer", "checksum"]
                     .iter()
                     .any(|word| why.to_string().contains(word))

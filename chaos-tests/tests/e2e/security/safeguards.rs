@@ -4,8 +4,8 @@
 use std::fs;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
-use chaos_tests::joining_node::said;
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::joining_node::output_text;
 use client::Client;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
@@ -14,11 +14,11 @@ use wire::{Code, CreateToken, TokenRole};
 use crate::e2e::support::flood::connector;
 use crate::e2e::support::until_status;
 
-const LIMIT: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_operators_decide() {
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+async fn sensitive_settings_need_operator_approval() {
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     a_short_wait_needs_signatures(&cluster).await;
     a_revoked_token_is_refused_by_every_node(&cluster).await;
     a_name_is_proved_or_allowed(&mut cluster).await;
@@ -39,8 +39,8 @@ async fn a_short_wait_needs_signatures(cluster: &DevCluster) {
         (&["--operator-key", &key, "--change", &file], 1, "nothing is signed"),
         (&[wait, "5m", "--operator-key", &key], 0, "5m"),
     ] {
-        let output = cluster.operator(&[&["cluster", "settings"], options].concat()).await;
-        let said = said(&output);
+        let output = cluster.run_cli(&[&["cluster", "settings"], options].concat()).await;
+        let said = output_text(&output);
         assert!(output.status.code() == Some(code) && said.contains(says), "{options:?}: {said}");
     }
 }
@@ -59,7 +59,7 @@ async fn a_revoked_token_is_refused_by_every_node(cluster: &DevCluster) {
     for node in 0..3 {
         client.pinned(node).settings().await.expect("it is served");
     }
-    assert!(cluster.operator(&["token", "revoke", "brief"]).await.status.success());
+    assert!(cluster.run_cli(&["token", "revoke", "brief"]).await.status.success());
     for node in 0..3 {
         assert_eq!(
             client.pinned(node).settings().await.unwrap_err().code(),
@@ -71,16 +71,16 @@ async fn a_revoked_token_is_refused_by_every_node(cluster: &DevCluster) {
 /// A node gets a certificate for its own address, but an extra name, such as a load balancer's,
 /// must first be allowed in the cluster settings.
 async fn a_name_is_proved_or_allowed(cluster: &mut DevCluster) {
-    cluster.lead(0).await;
+    cluster.make_leader(0).await;
     cluster.terminate(2);
-    cluster.await_end(2).await;
+    cluster.await_exit(2).await;
     let node = &mut cluster.nodes[2];
     let moved = node.address.replace("127.0.0.1", "127.0.0.3");
     let config = fs::read_to_string(&node.config).unwrap().replace(&node.address, &moved);
     fs::write(&node.config, config.replace("[api]\n", "[api]\nnames = ['KMS.test']\n")).unwrap();
     node.address = moved;
     cluster.restart(2).await;
-    until_status(cluster, "it says what its certificate lacks", LIMIT, |status| {
+    until_status(cluster, "it says what its certificate lacks", WAIT_TIMEOUT, |status| {
         status.nodes[2].warnings.iter().any(|line| line.contains("lacks kms.test:"))
     })
     .await;
@@ -90,9 +90,9 @@ async fn a_name_is_proved_or_allowed(cluster: &mut DevCluster) {
         tls.connect("kms.test".try_into().unwrap(), stream).await.is_ok()
     };
     assert!(!is_certified().await);
-    let allowed = cluster.operator(&["cluster", "settings", "--allow-name", "kms.TEST"]).await;
-    assert!(allowed.status.success(), "{}", said(&allowed));
-    let give_up = Instant::now() + LIMIT;
+    let allowed = cluster.run_cli(&["cluster", "settings", "--allow-name", "kms.TEST"]).await;
+    assert!(allowed.status.success(), "{}", output_text(&allowed));
+    let give_up = Instant::now() + WAIT_TIMEOUT;
     while !is_certified().await {
         assert!(Instant::now() < give_up, "the name does not come");
         sleep(Duration::from_millis(50)).await;

@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Wire};
-use chaos_tests::proxy::{PeerWire, Route};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm, PeerNetwork};
+use chaos_tests::proxy::{PeerProxy, Route};
 use client::Client;
-use crypto::wrapped::{self, Place};
+use crypto::wrapped::{self, WrapContext};
 use cryptoki::mechanism::Mechanism;
 use cryptoki::mechanism::aead::GcmParams;
 use cryptoki::object::{Attribute, KeyType, ObjectClass};
@@ -25,7 +25,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep};
 use wire::{Algorithm, Bytes64, CreateKey, DataKeyRequest, Decrypt, Encrypt};
 
-use crate::e2e::security::kek_extraction::{ask_token, log_in};
+use crate::e2e::security::kek_extraction::{log_in, run_with_token};
 use crate::e2e::support::{figure, test_path, trim_zeros};
 
 /// Files in which `strongroom dev` deliberately stores credentials for its user.
@@ -33,7 +33,7 @@ const MEANT_TO_HOLD_SECRETS: [&str; 4] = ["env", "token", "cluster.json", "pin"]
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_secret_is_written_down() {
-    let cluster = DevCluster::bootstrap(&Plan::default()).await;
+    let cluster = DevCluster::bootstrap(&ClusterOptions::default()).await;
     let client = cluster.client();
     let name = "canary";
     let create = CreateKey { name: name.to_owned(), ..CreateKey::default() };
@@ -71,9 +71,13 @@ async fn no_secret_is_written_down() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_key_is_written_down_or_sent() {
-    let plan = Plan { hsm: Hsm::SoftHsm, wire: Wire::Taped, ..Plan::default() };
+    let plan = ClusterOptions {
+        hsm: Hsm::SoftHsm,
+        network: PeerNetwork::Recorded,
+        ..ClusterOptions::default()
+    };
     let mut cluster = DevCluster::bootstrap(&plan).await;
-    let (api, client, addresses) = taped_api(&cluster).await;
+    let (api, client, addresses) = recorded_api(&cluster).await;
     let plaintext = b"what a caller says".to_vec();
     let mut made = Vec::new();
     for algorithm in [Algorithm::Aes256Gcm, Algorithm::Aes128Gcm, Algorithm::ChaCha20Poly1305] {
@@ -86,7 +90,7 @@ async fn no_key_is_written_down_or_sent() {
     // Exercise the paths that handle keys: use on each node as leader, follower catch-up and
     // snapshots.
     for node in 0..3 {
-        cluster.lead(node).await;
+        cluster.make_leader(node).await;
         for key in &made {
             use_key(&client.pinned(node), &key.name, &plaintext).await;
         }
@@ -99,13 +103,13 @@ async fn no_key_is_written_down_or_sent() {
     cluster.await_caught_up().await;
 
     let lineage = cluster.status().await.lineage_id;
-    let keys = learn(&cluster, &lineage, &made);
+    let keys = extract_keys(&cluster, &lineage, &made);
     assert_eq!(keys.len(), made.len() + 4, "every version of every key was learned");
     let places = || {
-        let wires = [cluster.wire.as_ref().expect("a taped wire"), &api];
-        let taped = wires.into_iter().flat_map(PeerWire::tapes);
+        let wires = [cluster.proxy.as_ref().expect("a taped wire"), &api];
+        let taped = wires.into_iter().flat_map(PeerProxy::recordings);
         let mut places = files(cluster.folder());
-        places.extend(taped.map(|bytes| Written::new("a connection", bytes)));
+        places.extend(taped.map(|bytes| SearchTarget::new("a connection", bytes)));
         places
     };
     let looked = places();
@@ -119,14 +123,14 @@ async fn no_key_is_written_down_or_sent() {
     // Positive control: plant a key in each encoding and on both proxies, and check that the search
     // finds it.
     let (_, key) = &keys[0];
-    for (spelling, text) in spellings(key).iter().enumerate() {
+    for (spelling, text) in encodings(key).iter().enumerate() {
         fs::write(cluster.folder().join(format!("planted-{spelling}")), text).expect("written");
     }
     for address in [&cluster.nodes[1].peer_address, &addresses[1]] {
         let mut stream = tokio::net::TcpStream::connect(address).await.expect("the proxy listens");
         stream.write_all(key).await.expect("sent");
     }
-    let planted = spellings(key).len() + 2;
+    let planted = encodings(key).len() + 2;
     let give_up = Instant::now() + Duration::from_secs(10);
     while search(&places(), &keys).len() < planted {
         assert!(Instant::now() < give_up, "the search missed a planted key");
@@ -148,13 +152,13 @@ pub(crate) async fn use_key(client: &Client, name: &str, plaintext: &[u8]) {
 
 /// Puts a recording proxy in front of each node's API, and returns it with a client and its
 /// addresses.
-async fn taped_api(cluster: &DevCluster) -> (PeerWire, Client, Vec<String>) {
+async fn recorded_api(cluster: &DevCluster) -> (PeerProxy, Client, Vec<String>) {
     let route = |node: &chaos_tests::dev_cluster::Node| Route {
         advertised: chaos_tests::dev_cluster::reserve_address(),
         listening: node.address.parse().expect("an address"),
     };
     let routes: Vec<_> = cluster.nodes.iter().map(route).collect();
-    let api = PeerWire::start_taped(&routes).await.expect("the ports are free");
+    let api = PeerProxy::start_recording(&routes).await.expect("the ports are free");
     let addresses: Vec<_> = routes.iter().map(|route| route.advertised.to_string()).collect();
     let client = Client::builder(addresses.clone())
         .ca_file(&cluster.ca)
@@ -167,7 +171,7 @@ async fn taped_api(cluster: &DevCluster) -> (PeerWire, Client, Vec<String>) {
 
 /// A wrapped key found on disk, paired with the AAD of a key version that it might belong to.
 #[derive(Deserialize, Serialize)]
-struct Guess {
+struct UnwrapCandidate {
     what: String,
     aad: Vec<u8>,
     /// The 12-byte IV, the ciphertext and the 16-byte GCM tag.
@@ -176,7 +180,7 @@ struct Guess {
 
 /// Returns the plaintext of every version of these keys, by unwrapping the blobs in the first
 /// node's files with its HSM token.
-pub(crate) fn learn(
+pub(crate) fn extract_keys(
     cluster: &DevCluster,
     lineage: &str,
     keys: &[wire::Key],
@@ -186,7 +190,7 @@ pub(crate) fn learn(
         <[u8; 16]>::try_from(bytes).expect("sixteen bytes")
     };
     let mut blobs = BTreeSet::new();
-    for Written { bytes, .. } in files(&cluster.nodes[0].data_dir) {
+    for SearchTarget { bytes, .. } in files(&cluster.nodes[0].data_dir) {
         for start in memmem::find_iter(&bytes, b"KW") {
             let Some(&[high, low]) = bytes.get(start + 37..start + 39) else { continue };
             let end = start + 39 + usize::from(u16::from_be_bytes([high, low]));
@@ -208,15 +212,15 @@ pub(crate) fn learn(
         for version in 1..=3 {
             let (lineage, id) = (id(lineage), id(&key.id));
             let place =
-                Place { lineage, key: id, version, purpose: 1, algorithm, length, flags: 0 };
+                WrapContext { lineage, key: id, version, purpose: 1, algorithm, length, flags: 0 };
             for blob in &blobs {
-                let Ok(wrapped::Wrapped { suite, kek, sealed }) = wrapped::parse(blob, &place)
+                let Ok(wrapped::ParsedBlob { suite, kek, sealed }) = wrapped::parse(blob, &place)
                 else {
                     continue;
                 };
                 let what = format!("{} version {version}", key.name);
                 let (aad, sealed) = (wrapped::aad(suite, kek, &place), sealed.to_bytes());
-                guesses.push(Guess { what, aad, sealed });
+                guesses.push(UnwrapCandidate { what, aad, sealed });
             }
         }
     }
@@ -230,7 +234,8 @@ pub(crate) fn learn(
         .expect("written");
     let file = folder.path().join("guesses");
     fs::write(&file, serde_json::to_vec(&guesses).expect("JSON")).expect("written");
-    let said = ask_token(&hsm, &test_path(module_path!(), "open_the_blobs"), &[("GUESSES", &file)]);
+    let said =
+        run_with_token(&hsm, &test_path(module_path!(), "open_the_blobs"), &[("GUESSES", &file)]);
     said.lines()
         .filter_map(|line| line.split_once("KEY ")?.1.split_once(" = "))
         .map(|(what, key)| (what.to_owned(), hex::decode(key).expect("hexadecimal digits")))
@@ -241,12 +246,12 @@ pub(crate) fn learn(
 #[ignore = "started by the test above as a child process"]
 fn open_the_blobs() {
     let guesses = fs::read(std::env::var("GUESSES").expect("it is set")).expect("a file");
-    let guesses: Vec<Guess> = serde_json::from_slice(&guesses).expect("JSON");
+    let guesses: Vec<UnwrapCandidate> = serde_json::from_slice(&guesses).expect("JSON");
     let (_library, session) = log_in();
     let secret = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::KeyType(KeyType::AES)];
     let keks = session.find_objects(&secret).expect("a search");
     let mut opened = BTreeSet::new();
-    for Guess { what, aad, sealed } in guesses {
+    for UnwrapCandidate { what, aad, sealed } in guesses {
         let (iv, ciphertext) = sealed.split_at(12);
         for kek in &keks {
             let mut iv = iv.to_vec();
@@ -261,12 +266,12 @@ fn open_the_blobs() {
 }
 
 /// The contents of a file or recorded connection, to be searched for secrets.
-struct Written {
+struct SearchTarget {
     what: String,
     bytes: Vec<u8>,
 }
 
-impl Written {
+impl SearchTarget {
     fn new(what: impl Into<String>, mut bytes: Vec<u8>) -> Self {
         // Skip the trailing zeros of preallocated log files.
         trim_zeros(&mut bytes);
@@ -278,16 +283,16 @@ impl Written {
     }
 }
 
-fn bytes(places: &[Written]) -> usize {
+fn bytes(places: &[SearchTarget]) -> usize {
     places.iter().map(|place| place.bytes.len()).sum()
 }
 
 /// Returns a description of each secret found and where it was found.
-fn search(places: &[Written], secrets: &[(String, Vec<u8>)]) -> Vec<String> {
+fn search(places: &[SearchTarget], secrets: &[(String, Vec<u8>)]) -> Vec<String> {
     let mut found = Vec::new();
     for (what, secret) in secrets {
         assert!(secret.len() >= 12, "{what} is too short to be looked for");
-        let spellings = spellings(secret);
+        let spellings = encodings(secret);
         for place in places {
             if spellings.iter().any(|spelling| memmem::find(&place.bytes, spelling).is_some()) {
                 found.push(format!("{what} in {}", place.what));
@@ -299,7 +304,7 @@ fn search(places: &[Written], secrets: &[(String, Vec<u8>)]) -> Vec<String> {
 
 /// Returns the encodings of a secret to search for: raw, hex, and base64 at each of the three byte
 /// alignments.
-fn spellings(secret: &[u8]) -> Vec<Vec<u8>> {
+fn encodings(secret: &[u8]) -> Vec<Vec<u8>> {
     let mut spellings = vec![
         secret.to_vec(),
         hex::encode(secret).into_bytes(),
@@ -317,7 +322,7 @@ fn spellings(secret: &[u8]) -> Vec<Vec<u8>> {
     spellings
 }
 
-fn files(folder: &Path) -> Vec<Written> {
+fn files(folder: &Path) -> Vec<SearchTarget> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let path = entry.path();
@@ -326,7 +331,7 @@ fn files(folder: &Path) -> Vec<Written> {
             Ok(kind) if kind.is_file() => {
                 // A running node may have deleted the file since it was listed.
                 let bytes = fs::read(&path).unwrap_or_default();
-                found.push(Written::new(path.display().to_string(), bytes));
+                found.push(SearchTarget::new(path.display().to_string(), bytes));
             }
             Ok(_) | Err(_) => {}
         }

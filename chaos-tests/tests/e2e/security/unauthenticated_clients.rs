@@ -3,8 +3,8 @@
 use std::fs;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
-use chaos_tests::joining_node::said;
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
+use chaos_tests::joining_node::output_text;
 use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use client::Client;
@@ -13,16 +13,16 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
 use wire::{Bytes64, CreateKey, Encrypt};
 
-use crate::e2e::operations::join::{admit, await_whole};
-use crate::e2e::support::flood::{Flood, Manner};
-use crate::e2e::support::{clients, figure, judge, lost, metrics, size, until};
+use crate::e2e::operations::join::{admit, await_healthy};
+use crate::e2e::support::flood::{Flood, FloodMode};
+use crate::e2e::support::{check_history, clients, count_lost, figure, metrics, size, until};
 
-const LIMIT: Duration = Duration::from_mins(1);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_connections_stop_nothing() {
     let seed = Random::seed();
-    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     for node in 0..3 {
         cluster.nodes[node].open_files = Some((256, 256));
         cluster.terminate(node);
@@ -38,39 +38,40 @@ async fn idle_connections_stop_nothing() {
             (20, &node.admin_address),
         ];
         let mut flood =
-            Flood::start(&cluster.ca, &all.map(|(count, at)| (count, &**at, Manner::Idle)));
-        flood.all_there().await;
+            Flood::start(&cluster.ca, &all.map(|(count, at)| (count, &**at, FloodMode::Idle)));
+        flood.await_connected().await;
         floods.push(flood);
     }
     let mut load = Load::changes(&cluster, clients(4), seed);
     let rounds = size("CHAOS_ROUNDS", 1);
     for _ in 0..rounds {
-        let due = load.ledger.size().1 + 20;
-        until("keys are made and used", LIMIT, || load.ledger.size().1 >= due).await;
+        let due = load.acknowledged.size().1 + 20;
+        until("keys are made and used", WAIT_TIMEOUT, || load.acknowledged.size().1 >= due).await;
         cluster.client().snapshot().await.expect("a snapshot is made");
         let leader = cluster.leader().await;
         cluster.kill(leader);
         cluster.restart(leader).await;
     }
     load.stop().await;
-    let newcomer = cluster.newcomer("n4").await;
+    let newcomer = cluster.start_joining_node("n4").await;
     let id = admit(&cluster, &newcomer).await;
-    newcomer.becomes(&mut cluster, id);
-    await_whole(&cluster).await;
+    newcomer.add_to_cluster(&mut cluster, id);
+    await_healthy(&cluster).await;
     let page = metrics(&cluster, 0).await.expect("the metrics are served");
     assert!(page.contains("strongroom_warnings{setting=\"nofile\"} 1"), "{page}");
-    assert!(said(&cluster.operator(&["status"]).await).contains("may open 256 files"));
-    assert_eq!(lost(&cluster, &load, 50).await, 0);
+    assert!(output_text(&cluster.run_cli(&["status"]).await).contains("may open 256 files"));
+    assert_eq!(count_lost(&cluster, &load, 50).await, 0);
     floods.into_iter().for_each(Flood::end);
     figure("snapshots and restarts beside idle connections, before a join", rounds);
-    judge("idle-connections", seed, &load.recorder.history());
+    check_history("idle-connections", seed, &load.recorder.history());
 }
 
 /// Needs root, because the server disables core dumps, which makes `/proc/PID/fd` readable only by
 /// root.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accepted_sockets_leave_the_low_descriptors_free() {
-    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     cluster.nodes[0].open_files = Some((100, 4096));
     cluster.terminate(0);
     cluster.restart(0).await;
@@ -82,21 +83,23 @@ async fn accepted_sockets_leave_the_low_descriptors_free() {
         let all = fs::read_dir(format!("/proc/{}/fd", node.process_id)).unwrap().flatten();
         all.filter(|it| it.file_name().to_string_lossy().parse::<u32>().unwrap() >= 1024).count()
     };
-    until("accepted sockets lie above those for `select`", LIMIT, || high() >= open.len()).await;
+    until("accepted sockets lie above those for `select`", WAIT_TIMEOUT, || high() >= open.len())
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_looks_after_its_descriptors() {
-    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+async fn a_node_handles_file_descriptor_limits() {
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     cluster.nodes[0].open_files = Some((100, 100));
     cluster.terminate(0);
     cluster.start_again(0).await;
-    assert!(cluster.await_own_end(0, LIMIT).await.contains("100 files, fewer than 256"));
+    assert!(cluster.await_self_exit(0, WAIT_TIMEOUT).await.contains("100 files, fewer than 256"));
 
     cluster.nodes[0].open_files = Some((100, 4096));
     cluster.restart(0).await;
     let node = &cluster.nodes[0];
-    let client = cluster.client_with(LIMIT).with_deadline(LIMIT);
+    let client = cluster.client_with(WAIT_TIMEOUT).with_deadline(WAIT_TIMEOUT);
     client.create_key(&CreateKey { name: "a".into(), ..CreateKey::default() }).await.unwrap();
     let process = Pid::from_raw(node.process_id.try_into().unwrap());
     let limit = |files| {
@@ -109,14 +112,14 @@ async fn a_node_looks_after_its_descriptors() {
                 .unwrap()
                 .contains("can not be opened for now")
         };
-        until("the snapshot waits for a descriptor", LIMIT, waits).await;
+        until("the snapshot waits for a descriptor", WAIT_TIMEOUT, waits).await;
         limit(4096).unwrap();
     });
     snapshot.expect("it is made when there are descriptors again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn streams_of_unknown_callers_take_little() {
+async fn unauthenticated_streams_use_bounded_memory() {
     let connections = size("CHAOS_CONNECTIONS", 100);
     let time = Duration::from_secs(size("CHAOS_FLOOD_S", 1) as u64);
     for (name, padding, body_never_comes) in [
@@ -124,22 +127,25 @@ async fn streams_of_unknown_callers_take_little() {
         ("bodies that never come", 0, true),
         ("whole requests", 0, false),
     ] {
-        let cluster =
-            DevCluster::start(&Plan { nodes: size("CHAOS_NODES", 1), ..Plan::default() }).await;
+        let cluster = DevCluster::start(&ClusterOptions {
+            nodes: size("CHAOS_NODES", 1),
+            ..ClusterOptions::default()
+        })
+        .await;
         let leader = cluster.leader().await;
         let (node, honest) = (&cluster.nodes[leader], cluster.direct(leader));
         honest
             .create_key(&CreateKey { name: "treasure".into(), ..CreateKey::default() })
             .await
             .unwrap();
-        let (quiet, before) = watch(&honest, node.process_id, sleep(time)).await;
-        let manner = Manner::Streams { padding, body_never_comes };
+        let (quiet, before) = measure(&honest, node.process_id, sleep(time)).await;
+        let manner = FloodMode::Streams { padding, body_never_comes };
         let mut flood = Flood::start(&cluster.ca, &[(connections, &node.address, manner)]);
         let flooding = async {
-            flood.all_there().await;
+            flood.await_connected().await;
             sleep(time).await;
         };
-        let (loaded, most) = watch(&honest, node.process_id, flooding).await;
+        let (loaded, most) = measure(&honest, node.process_id, flooding).await;
         cluster.direct(leader).health().await.expect("a probe without a credential is answered");
         cluster.direct(leader).key("treasure").await.expect("a new connection is served");
         flood.end();
@@ -158,7 +164,7 @@ async fn streams_of_unknown_callers_take_little() {
 
 /// Encrypts in a loop until `end` completes. Returns the p99 latency and the server's peak resident
 /// memory in KiB.
-async fn watch(client: &Client, process: u32, end: impl Future<Output = ()>) -> (Duration, u64) {
+async fn measure(client: &Client, process: u32, end: impl Future<Output = ()>) -> (Duration, u64) {
     let (mut took, mut most) = (Vec::new(), 0);
     let calling = async {
         loop {

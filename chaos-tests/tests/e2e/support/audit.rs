@@ -5,9 +5,9 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use chaos_tests::history::History;
-use chaos_tests::receipts::Receipts;
+use chaos_tests::receipts::ReceiptChecker;
 use client::{Client, Request};
 use futures_util::{StreamExt, stream};
 use http::Method;
@@ -35,7 +35,7 @@ pub(crate) fn encrypt() -> Request {
         .unwrap()
 }
 
-pub(crate) async fn each_entry(client: &Client, mut look: impl FnMut(AuditEntry)) {
+pub(crate) async fn each_entry(client: &Client, mut visit: impl FnMut(AuditEntry)) {
     let mut token = None;
     loop {
         let query = [
@@ -44,7 +44,7 @@ pub(crate) async fn each_entry(client: &Client, mut look: impl FnMut(AuditEntry)
             ("page_token", token),
         ];
         let page = client.audit_entries(&query).await.unwrap();
-        page.entries.into_iter().for_each(&mut look);
+        page.entries.into_iter().for_each(&mut visit);
         token = page.next_page_token;
         if token.is_none() {
             return;
@@ -55,7 +55,7 @@ pub(crate) async fn each_entry(client: &Client, mut look: impl FnMut(AuditEntry)
 /// Runs a `strongroom` command in the cluster's directory, checks its exit code and returns its
 /// output.
 #[track_caller]
-pub(crate) fn typed(cluster: &DevCluster, line: &str, code: i32) -> String {
+pub(crate) fn run_cli(cluster: &DevCluster, line: &str, code: i32) -> String {
     let output = command(cluster, line).output().unwrap();
     let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{line}: {printed}");
@@ -66,9 +66,10 @@ pub(crate) fn typed(cluster: &DevCluster, line: &str, code: i32) -> String {
 pub(crate) fn first_warning(cluster: &DevCluster, line: &str) -> String {
     let mut command = command(cluster, line);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-    let (said, (tell, told)) = (BufReader::new(child.stderr.take().unwrap()), mpsc::channel());
-    tokio::task::spawn_blocking(move || tell.send(said.lines().next()));
-    let warning = told.recv_timeout(Duration::from_mins(1));
+    let (said, (sender, receiver)) =
+        (BufReader::new(child.stderr.take().unwrap()), mpsc::channel());
+    tokio::task::spawn_blocking(move || sender.send(said.lines().next()));
+    let warning = receiver.recv_timeout(Duration::from_mins(1));
     child.kill().unwrap();
     child.wait().unwrap();
     warning.expect("it warns").expect("it does not end silently").unwrap()
@@ -86,20 +87,20 @@ fn command(cluster: &DevCluster, line: &str) -> Command {
 }
 
 /// Returns cluster options with audit log segments of only 256 records.
-pub(crate) fn small_segments() -> Plan {
-    Plan { segment_leaves: 256, ..Plan::default() }
+pub(crate) fn small_segments() -> ClusterOptions {
+    ClusterOptions { segment_leaves: 256, ..ClusterOptions::default() }
 }
 
 /// Starts a cluster, creates key `k` and encrypts with it `count` times.
-pub(crate) async fn with_uses(plan: &Plan, count: usize) -> DevCluster {
+pub(crate) async fn start_with_encrypts(plan: &ClusterOptions, count: usize) -> DevCluster {
     let cluster = DevCluster::start(plan).await;
-    typed(&cluster, "key create k", 0);
-    uses(&cluster, count).await;
+    run_cli(&cluster, "key create k", 0);
+    encrypt_times(&cluster, count).await;
     cluster
 }
 
 /// Encrypts `count` times with key `k`, and returns the highest audit record index.
-pub(crate) async fn uses(cluster: &DevCluster, count: usize) -> u64 {
+pub(crate) async fn encrypt_times(cluster: &DevCluster, count: usize) -> u64 {
     let client = cluster.client().starting_at(cluster.leader().await);
     let used =
         stream::iter(0..count).map(|_| client.call::<Value>(encrypt())).buffer_unordered(200);
@@ -108,10 +109,10 @@ pub(crate) async fn uses(cluster: &DevCluster, count: usize) -> u64 {
 }
 
 pub(crate) async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
-    within(Duration::from_mins(1), what, holds).await;
+    eventually_within(Duration::from_mins(1), what, holds).await;
 }
 
-pub(crate) async fn within(limit: Duration, what: &str, holds: impl AsyncFn() -> bool) {
+pub(crate) async fn eventually_within(limit: Duration, what: &str, holds: impl AsyncFn() -> bool) {
     let give_up = Instant::now() + limit;
     while !holds().await {
         assert!(Instant::now() < give_up, "{what}: not within {limit:?}");
@@ -125,9 +126,9 @@ pub(crate) async fn await_copies(cluster: &DevCluster) {
     eventually("all copies", async || client.audit().await.unwrap().copies == running).await;
 }
 
-pub(crate) async fn judge_receipts(cluster: &DevCluster, history: &History) {
+pub(crate) async fn check_receipts(cluster: &DevCluster, history: &History) {
     await_copies(cluster).await;
-    let mut receipts = Receipts::of(history);
+    let mut receipts = ReceiptChecker::new(history);
     each_entry(&cluster.client(), |entry| receipts.compare(&entry)).await;
     let faults = receipts.faults();
     figure("receipts that the audit log contradicts", faults.len());

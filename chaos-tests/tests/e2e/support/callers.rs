@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use client::{Client, Repeat, Request, Response};
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
@@ -15,33 +15,33 @@ use crate::e2e::support::keys::HELLO;
 pub(crate) const ROLES: [&str; 5] = ["officer", "user", "auditor", "operator", "admin"];
 /// Passed instead of a namespace name to select cluster scope. It is not a valid namespace name.
 pub(crate) const CLUSTER: &str = "(cluster)";
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) async fn one_node(minting: Minting) -> DevCluster {
-    DevCluster::start(&Plan { nodes: 1, minting, ..Plan::default() }).await
+    DevCluster::start(&ClusterOptions { nodes: 1, minting, ..ClusterOptions::default() }).await
 }
 
 /// Returns the API path prefix for a namespace, or for cluster scope.
-pub(crate) fn within(scope: &str) -> String {
+pub(crate) fn scope_path(scope: &str) -> String {
     if scope == CLUSTER { "/v1/cluster".into() } else { format!("/v1/namespaces/{scope}") }
 }
 
 /// A test client with one identity, pinned to one node.
 #[derive(Clone, Debug)]
-pub(crate) struct Person {
+pub(crate) struct TestCaller {
     pub(crate) client: Client,
     pub(crate) principal: String,
 }
 
-impl Person {
+impl TestCaller {
     /// Returns a caller that uses the bootstrap token.
-    pub(crate) fn first(cluster: &DevCluster) -> Self {
-        Self::nobody(cluster).with_token(&cluster.token)
+    pub(crate) fn root(cluster: &DevCluster) -> Self {
+        Self::anonymous(cluster).with_token(&cluster.token)
     }
 
     /// Returns a caller with no credential and its own connections.
-    pub(crate) fn nobody(cluster: &DevCluster) -> Self {
-        Self::of(Self::builder(cluster), "")
+    pub(crate) fn anonymous(cluster: &DevCluster) -> Self {
+        Self::new(Self::builder(cluster), "")
     }
 
     /// Returns a caller with no credential, whose source address is `127.0.0.<host>`.
@@ -50,7 +50,7 @@ impl Person {
         for node in &cluster.nodes {
             relays.push(relay(host, node.address.parse().unwrap()).await);
         }
-        Self::of(Client::builder(relays).ca_file(&cluster.ca).unwrap(), "")
+        Self::new(Client::builder(relays).ca_file(&cluster.ca).unwrap(), "")
     }
 
     pub(crate) fn builder(cluster: &DevCluster) -> client::Builder {
@@ -58,8 +58,12 @@ impl Person {
         builder.ca_file(&cluster.ca).unwrap()
     }
 
-    pub(crate) fn of(builder: client::Builder, principal: &str) -> Self {
-        let client = builder.attempt_timeout(PATIENCE).connect_timeout(PATIENCE).build().unwrap();
+    pub(crate) fn new(builder: client::Builder, principal: &str) -> Self {
+        let client = builder
+            .attempt_timeout(REQUEST_TIMEOUT)
+            .connect_timeout(REQUEST_TIMEOUT)
+            .build()
+            .unwrap();
         Self { client: client.pinned(0), principal: principal.into() }
     }
 
@@ -67,25 +71,28 @@ impl Person {
         Self { client: self.client.pinned(node), ..self.clone() }
     }
 
-    pub(crate) fn with(&self, header: &str, value: &str) -> Self {
+    pub(crate) fn with_header(&self, header: &str, value: &str) -> Self {
         Self { client: self.client.with_header(header, value).unwrap(), ..self.clone() }
     }
 
     /// Returns a caller with a different bearer credential that shares this one's connections.
-    pub(crate) fn bearing(&self, credential: &str, principal: &str) -> Self {
-        let other = self.with("authorization", &format!("Bearer {credential}"));
+    pub(crate) fn with_bearer(&self, credential: &str, principal: &str) -> Self {
+        let other = self.with_header("authorization", &format!("Bearer {credential}"));
         Self { principal: principal.into(), ..other }
     }
 
     pub(crate) fn with_token(&self, token: &str) -> Self {
-        self.bearing(token, &format!("token:{}", token.split('.').nth(1).expect("it has an id")))
+        self.with_bearer(
+            token,
+            &format!("token:{}", token.split('.').nth(1).expect("it has an id")),
+        )
     }
 
     /// Returns a caller that uses the token from a token creation or login response.
-    pub(crate) fn holding(&self, made: &Value) -> Self {
+    pub(crate) fn with_token_from(&self, made: &Value) -> Self {
         let token = text(&made["token"]);
         match made["principal"].as_str() {
-            Some(principal) => self.bearing(token, principal),
+            Some(principal) => self.with_bearer(token, principal),
             None => self.with_token(token),
         }
     }
@@ -100,15 +107,15 @@ impl Person {
 
     /// Sends `call`, such as `GET /v1/keys`, with `body` unless it is `null`. Retries only on 503,
     /// which means that the request had no effect.
-    pub(crate) fn ask(&self, call: &str, body: Value) -> BoxFuture<'static, Answer> {
+    pub(crate) fn send(&self, call: &str, body: Value) -> BoxFuture<'static, TestResponse> {
         let (client, call) = (self.client.clone(), call.to_owned());
         Box::pin(async move {
-            let give_up = Instant::now() + PATIENCE;
+            let give_up = Instant::now() + REQUEST_TIMEOUT;
             loop {
                 let sent = client.send(request(&call, &body)).await;
                 let response = sent.unwrap_or_else(|error| panic!("{call}: {error}"));
                 if response.status != 503 || Instant::now() > give_up {
-                    return Answer::to(call, response);
+                    return TestResponse::new(call, response);
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
@@ -116,13 +123,13 @@ impl Person {
     }
 
     /// Sends a request without a body.
-    pub(crate) fn call(&self, call: &str) -> BoxFuture<'static, Answer> {
-        self.ask(call, Value::Null)
+    pub(crate) fn call(&self, call: &str) -> BoxFuture<'static, TestResponse> {
+        self.send(call, Value::Null)
     }
 
-    pub(crate) fn encrypt(&self, namespace: &str, key: &str) -> BoxFuture<'static, Answer> {
-        let call = format!("POST {}/keys/{key}/encrypt", within(namespace));
-        self.ask(&call, json!({"plaintext": HELLO}))
+    pub(crate) fn encrypt(&self, namespace: &str, key: &str) -> BoxFuture<'static, TestResponse> {
+        let call = format!("POST {}/keys/{key}/encrypt", scope_path(namespace));
+        self.send(&call, json!({"plaintext": HELLO}))
     }
 
     pub(crate) fn bind(
@@ -130,32 +137,37 @@ impl Person {
         scope: &str,
         subject: &str,
         role: &str,
-    ) -> BoxFuture<'static, Answer> {
-        let call = format!("POST {}/bindings", within(scope));
-        self.ask(&call, json!({"subject": subject, "role": role}))
+    ) -> BoxFuture<'static, TestResponse> {
+        let call = format!("POST {}/bindings", scope_path(scope));
+        self.send(&call, json!({"subject": subject, "role": role}))
     }
 
     /// Creates or replaces a policy. `scope` is a namespace, `CLUSTER` or `<namespace>/keys/<key>`.
-    pub(crate) fn put(&self, scope: &str, id: &str, text: &str) -> BoxFuture<'static, Answer> {
-        self.ask(&format!("PUT {}/policies/{id}", within(scope)), json!({"text": text}))
+    pub(crate) fn put_policy(
+        &self,
+        scope: &str,
+        id: &str,
+        text: &str,
+    ) -> BoxFuture<'static, TestResponse> {
+        self.send(&format!("PUT {}/policies/{id}", scope_path(scope)), json!({"text": text}))
     }
 
-    pub(crate) fn mint(&self, namespace: &str, roles: &[&str]) -> BoxFuture<'static, Answer> {
-        let call = format!("POST {}/tokens", within(namespace));
-        self.ask(&call, json!({"name": "t", "roles": roles}))
+    pub(crate) fn mint(&self, namespace: &str, roles: &[&str]) -> BoxFuture<'static, TestResponse> {
+        let call = format!("POST {}/tokens", scope_path(namespace));
+        self.send(&call, json!({"name": "t", "roles": roles}))
     }
 
-    pub(crate) fn login(&self, body: Value) -> BoxFuture<'static, Answer> {
-        self.ask("POST /v1/auth/login", body)
+    pub(crate) fn login(&self, body: Value) -> BoxFuture<'static, TestResponse> {
+        self.send("POST /v1/auth/login", body)
     }
 
     /// Creates a token with these roles in a namespace or at cluster scope, and returns a caller
     /// that uses it.
     pub(crate) async fn token(&self, scope: &str, roles: &[&str]) -> Self {
         if scope != CLUSTER {
-            return self.holding(&self.mint(scope, roles).await.ok());
+            return self.with_token_from(&self.mint(scope, roles).await.ok());
         }
-        let holder = self.holding(&self.mint("default", &[]).await.ok());
+        let holder = self.with_token_from(&self.mint("default", &[]).await.ok());
         for role in roles {
             self.bind(CLUSTER, &holder.principal, role).await.ok();
         }
@@ -165,31 +177,39 @@ impl Person {
     /// Makes a namespace with an exportable key `k`.
     pub(crate) async fn namespace(&self, name: &str) {
         if name != "default" {
-            self.ask("POST /v1/namespaces", json!({"name": name})).await.ok();
+            self.send("POST /v1/namespaces", json!({"name": name})).await.ok();
         }
         self.key(name, json!({"name": "k", "export": "plaintext"})).await;
     }
 
     pub(crate) async fn key(&self, namespace: &str, key: Value) -> Value {
-        self.ask(&format!("POST {}/keys", within(namespace)), key).await.ok()
+        self.send(&format!("POST {}/keys", scope_path(namespace)), key).await.ok()
     }
 
     /// Creates a machine identity and returns its principal name.
     pub(crate) async fn machine(&self, namespace: &str, name: &str) -> String {
-        let call = format!("POST {}/machines", within(namespace));
-        text(&self.ask(&call, json!({"name": name})).await.ok()["principal"]).into()
+        let call = format!("POST {}/machines", scope_path(namespace));
+        text(&self.send(&call, json!({"name": name})).await.ok()["principal"]).into()
     }
 
-    pub(crate) fn secret(&self, namespace: &str, machine: &str) -> BoxFuture<'static, Answer> {
-        self.ask(&format!("POST {}/machines/{machine}/secrets", within(namespace)), json!({}))
+    pub(crate) fn secret(
+        &self,
+        namespace: &str,
+        machine: &str,
+    ) -> BoxFuture<'static, TestResponse> {
+        self.send(&format!("POST {}/machines/{machine}/secrets", scope_path(namespace)), json!({}))
     }
 
-    pub(crate) fn trust(&self, name: &str, issuer: &PutIssuer) -> BoxFuture<'static, Answer> {
-        self.ask(&format!("PUT /v1/issuers/{name}"), json!(issuer))
+    pub(crate) fn put_issuer(
+        &self,
+        name: &str,
+        issuer: &PutIssuer,
+    ) -> BoxFuture<'static, TestResponse> {
+        self.send(&format!("PUT /v1/issuers/{name}"), json!(issuer))
     }
 
     /// Fetches the audit record of the request that produced this response.
-    pub(crate) async fn leaf_of(&self, answer: &Answer) -> AuditEntry {
+    pub(crate) async fn audit_record(&self, answer: &TestResponse) -> AuditEntry {
         self.client.audit_entry(answer.leaf()).await.unwrap()
     }
 }
@@ -248,38 +268,38 @@ pub(crate) fn text(value: &Value) -> &str {
 
 /// Returns the string `field` of each item in a JSON array.
 #[track_caller]
-pub(crate) fn each<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
+pub(crate) fn field_values<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
     let items = list.as_array().unwrap_or_else(|| panic!("{list} is not an array"));
     items.iter().map(|item| text(&item[field])).collect()
 }
 
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct TestResponse {
     pub(crate) call: String,
     pub(crate) response: Response,
     /// The parsed response body, or `null` if it is not JSON.
     pub(crate) body: Value,
 }
 
-impl Answer {
-    pub(crate) fn to(call: String, response: Response) -> Self {
+impl TestResponse {
+    pub(crate) fn new(call: String, response: Response) -> Self {
         Self { call, body: serde_json::from_slice(&response.body).unwrap_or_default(), response }
     }
 
     /// Returns `ok` for a success, and otherwise the API error code.
-    pub(crate) fn word(&self) -> &str {
+    pub(crate) fn code(&self) -> &str {
         if self.response.status.is_success() { "ok" } else { text(&self.body["code"]) }
     }
 
     #[track_caller]
-    pub(crate) fn is(&self, word: &str) -> &Self {
-        assert_eq!(self.word(), word, "{}: {}", self.call, self.body);
+    pub(crate) fn assert_code(&self, word: &str) -> &Self {
+        assert_eq!(self.code(), word, "{}: {}", self.call, self.body);
         self
     }
 
     #[track_caller]
     pub(crate) fn ok(&self) -> Value {
-        self.is("ok").body.clone()
+        self.assert_code("ok").body.clone()
     }
 
     pub(crate) fn detail(&self) -> &str {
@@ -299,7 +319,7 @@ impl Answer {
 
     /// Returns the status, headers and body without per-request values, so that tests can check
     /// that two responses are indistinguishable.
-    pub(crate) fn told(&self) -> String {
+    pub(crate) fn normalized(&self) -> String {
         use wire::header::{AUDIT, INDEX, REQUEST_ID};
         let headers = self.response.headers.iter();
         let mut headers: Vec<_> = headers

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use transport::testing::FixedRoster;
-use transport::{Bytes, CallError, Identity, Lane, Options, Peers, SignError};
+use transport::{Bytes, CallError, Channel, Identity, Options, Peers, SignError};
 
 pub(crate) struct FaultyMember {
     pub(crate) id: u64,
@@ -23,12 +23,12 @@ pub(crate) struct FaultyMember {
     pub(crate) nodes: Vec<(u64, String)>,
 }
 
-struct Stolen {
+struct CopiedIdentity {
     slot: Slot,
     spki: Vec<u8>,
 }
 
-impl Identity for Stolen {
+impl Identity for CopiedIdentity {
     fn spki(&self) -> &[u8] {
         &self.spki
     }
@@ -38,44 +38,48 @@ impl Identity for Stolen {
     }
 }
 
-pub(crate) fn soon() -> Instant {
+pub(crate) fn call_deadline() -> Instant {
     Instant::now() + Duration::from_secs(20)
 }
 
 impl FaultyMember {
     /// Impersonates `node` by copying its embedded HSM token. All nodes must be running.
-    pub(crate) async fn of(cluster: &DevCluster, node: usize) -> Self {
+    pub(crate) async fn impersonate(cluster: &DevCluster, node: usize) -> Self {
         let own = &cluster.nodes[node];
         let path = cluster.folder().join(format!("{}.stolen", own.name));
         fs::copy(own.config.with_file_name("token"), &path).unwrap();
         let pin = fs::read_to_string(own.config.with_file_name("pin")).unwrap().trim().into();
         let slot =
-            Slot::open(TokenConfig::Embedded { path, pin }, hsm::Options::default()).unwrap();
+            Slot::open(TokenConfig::Embedded { path, pin }, hsm::PoolOptions::default()).unwrap();
         let spki = slot.node_keys(&own.name).await.unwrap().identity_spki;
-        let (identity, roster) = (Stolen { slot, spki: spki.clone() }, FixedRoster::default());
+        let (identity, roster) =
+            (CopiedIdentity { slot, spki: spki.clone() }, FixedRoster::default());
         let peers =
             Peers::new(Arc::new(identity), Arc::new(roster.clone()), Options::default()).unwrap();
         let nodes: Vec<_> =
             cluster.nodes.iter().map(|it| (it.id, it.peer_address.clone())).collect();
         for (id, address) in &nodes {
-            roster.admit(*id, &peers.introduce(address, soon()).await.unwrap().server_spki);
+            roster.admit(
+                *id,
+                &peers.connect_for_join(address, call_deadline()).await.unwrap().server_spki,
+            );
         }
         Self { id: own.id, peers, spki, nodes }
     }
 
-    pub(crate) async fn say(
+    pub(crate) async fn send(
         &self,
         to: usize,
-        lane: Lane,
+        lane: Channel,
         bytes: Vec<u8>,
     ) -> Result<Bytes, CallError> {
         let (id, address) = &self.nodes[to];
-        self.peers.call(*id, address, lane, bytes.into(), soon()).await
+        self.peers.call(*id, address, lane, bytes.into(), call_deadline()).await
     }
 
     /// Sends a peer message and returns the response or error as text.
-    pub(crate) async fn hears(&self, to: usize, lane: Lane, bytes: Vec<u8>) -> String {
-        let said = self.say(to, lane, bytes).await;
+    pub(crate) async fn send_for_text(&self, to: usize, lane: Channel, bytes: Vec<u8>) -> String {
+        let said = self.send(to, lane, bytes).await;
         said.map_or_else(|why| why.to_string(), |answer| String::from_utf8_lossy(&answer).into())
     }
 
@@ -87,12 +91,12 @@ impl FaultyMember {
 
     /// Encodes a message claiming that the recipient voted for this member in `term`, which
     /// suggests that it has lost state.
-    pub(crate) fn remind(&self, term: u64) -> Vec<u8> {
+    pub(crate) fn claim_past_vote(&self, term: u64) -> Vec<u8> {
         message(6, &(Some((term, Some(self.id), false)), None::<()>, None::<()>))
     }
 
     /// Encodes a request to join the cluster as node `n9`.
-    pub(crate) fn apply(&self, token: &str) -> Vec<u8> {
+    pub(crate) fn join_request(&self, token: &str) -> Vec<u8> {
         let address = "127.0.0.1:1";
         message(4, &(token, "n9", &self.spki, &self.spki, address, address, None::<()>, false))
     }

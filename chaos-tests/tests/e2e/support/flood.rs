@@ -21,13 +21,13 @@ use tokio_rustls::TlsConnector;
 
 use crate::e2e::support::{test_path, until};
 
-const LIFE_MAX: Duration = Duration::from_mins(10);
+const MAX_DURATION: Duration = Duration::from_mins(10);
 const STREAMS: u32 = 250;
-const ALL_THERE: &str = "every stranger has come";
+const READY_MESSAGE: &str = "every stranger has come";
 
 /// The behaviour of a flooding client. It reconnects whenever its connection is closed.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
-pub(crate) enum Manner {
+pub(crate) enum FloodMode {
     Idle,
     /// Keeps 250 HTTP/2 requests with an invalid token in flight.
     Streams {
@@ -41,16 +41,22 @@ pub(crate) struct Flood(Child);
 
 impl Flood {
     /// Starts the flood. Each entry gives a connection count, a target address and a behaviour.
-    pub(crate) fn start(ca: &Path, strangers: &[(usize, &str, Manner)]) -> Self {
+    pub(crate) fn start(ca: &Path, clients: &[(usize, &str, FloodMode)]) -> Self {
         let mut command = Command::new(std::env::current_exe().expect("a test has a path"));
         command.args(["--exact", &test_path(module_path!(), "flood"), "--ignored", "--nocapture"]);
-        command.env("FLOOD", serde_json::to_string(strangers).unwrap()).env("FLOOD_CA", ca);
+        command.env("FLOOD", serde_json::to_string(clients).unwrap()).env("FLOOD_CA", ca);
         Self(command.stdout(Stdio::piped()).kill_on_drop(true).spawn().expect("it starts"))
     }
 
-    pub(crate) async fn all_there(&mut self) {
+    pub(crate) async fn await_connected(&mut self) {
         let mut lines = BufReader::new(self.0.stdout.as_mut().expect("it is piped")).lines();
-        while !lines.next_line().await.unwrap().expect("the flood has ended").contains(ALL_THERE) {}
+        while !lines
+            .next_line()
+            .await
+            .unwrap()
+            .expect("the flood has ended")
+            .contains(READY_MESSAGE)
+        {}
     }
 
     pub(crate) fn end(mut self) {
@@ -63,11 +69,11 @@ impl Flood {
 async fn flood() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();
-    let strangers: Vec<(usize, SocketAddr, Manner)> =
+    let clients: Vec<(usize, SocketAddr, FloodMode)> =
         serde_json::from_str(&std::env::var("FLOOD").unwrap()).unwrap();
     let tls = connector(std::env::var("FLOOD_CA").unwrap().as_ref(), b"h2");
-    let missing = Arc::new(AtomicUsize::new(strangers.iter().map(|(count, ..)| count).sum()));
-    for (count, address, manner) in strangers {
+    let missing = Arc::new(AtomicUsize::new(clients.iter().map(|(count, ..)| count).sum()));
+    for (count, address, mode) in clients {
         assert!(address.ip().is_loopback());
         for _ in 0..count {
             let (tls, mut missing) = (tls.clone(), Some(Arc::clone(&missing)));
@@ -78,15 +84,15 @@ async fn flood() {
                             missing.fetch_sub(1, Ordering::Relaxed);
                         }
                     };
-                    let _ = visit(&tls, address, manner, came).await;
+                    let _ = run_connection(&tls, address, mode, came).await;
                     sleep(Duration::from_millis(200)).await;
                 }
             });
         }
     }
-    until(ALL_THERE, Duration::from_mins(1), || missing.load(Ordering::Relaxed) == 0).await;
-    println!("{ALL_THERE}");
-    sleep(LIFE_MAX).await;
+    until(READY_MESSAGE, Duration::from_mins(1), || missing.load(Ordering::Relaxed) == 0).await;
+    println!("{READY_MESSAGE}");
+    sleep(MAX_DURATION).await;
 }
 
 pub(crate) fn connector(ca: &Path, protocol: &[u8]) -> TlsConnector {
@@ -105,15 +111,15 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
     socket.connect(address).await
 }
 
-async fn visit(
+async fn run_connection(
     tls: &TlsConnector,
     address: SocketAddr,
-    manner: Manner,
+    mode: FloodMode,
     came: impl FnOnce(),
 ) -> io::Result<()> {
     const HEADERS: u8 = 1;
     let mut stream = connect(address).await?;
-    let Manner::Streams { padding, body_never_comes } = manner else {
+    let FloodMode::Streams { padding, body_never_comes } = mode else {
         came();
         return stream.read(&mut [0]).await.map(drop);
     };

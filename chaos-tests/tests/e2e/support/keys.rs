@@ -5,30 +5,30 @@ use http::Method;
 use serde_json::{Value, json};
 use wire::{Algorithm, Bytes64, Code, Purpose};
 
-pub(crate) type Told = Result<Value, Code>;
+pub(crate) type ApiResult = Result<Value, Code>;
 
 pub(crate) const HELLO: &str = "aGVsbG8gd29ybGQsIGFnYWlu";
 
-async fn send(client: &Client, request: Request) -> Told {
+async fn send(client: &Client, request: Request) -> ApiResult {
     let answered = client.call::<Value>(request).await;
     answered.map(|it| it.value).map_err(|error| error.code().unwrap_or_else(|| panic!("{error}")))
 }
 
 /// Resolves `path` relative to `/v1/keys`, unless it starts with `/v1`.
-fn below(path: &str) -> String {
+fn key_path(path: &str) -> String {
     if path.starts_with("/v1") { path.into() } else { format!("/v1/keys/{path}") }
 }
 
-pub(crate) async fn get(client: &Client, path: &str) -> Told {
-    send(client, Request::get(below(path))).await
+pub(crate) async fn get(client: &Client, path: &str) -> ApiResult {
+    send(client, Request::get(key_path(path))).await
 }
 
-pub(crate) async fn post(client: &Client, path: &str, body: Value) -> Told {
-    send(client, Request::change(Method::POST, below(path)).unwrap().json(&body).unwrap()).await
+pub(crate) async fn post(client: &Client, path: &str, body: Value) -> ApiResult {
+    send(client, Request::change(Method::POST, key_path(path)).unwrap().json(&body).unwrap()).await
 }
 
-pub(crate) async fn patch(client: &Client, name: &str, body: Value) -> Told {
-    send(client, Request::change(Method::PATCH, below(name)).unwrap().json(&body).unwrap()).await
+pub(crate) async fn patch(client: &Client, name: &str, body: Value) -> ApiResult {
+    send(client, Request::change(Method::PATCH, key_path(name)).unwrap().json(&body).unwrap()).await
 }
 
 pub(crate) async fn create(client: &Client, body: Value) -> Value {
@@ -53,7 +53,7 @@ pub(crate) fn kinds() -> Vec<(Algorithm, Purpose)> {
 /// The output of a key operation, such as a ciphertext or signature, with the request that checks
 /// it and the expected response field.
 #[derive(Debug)]
-pub(crate) struct Protected {
+pub(crate) struct KeyOutput {
     call: &'static str,
     body: Value,
     expected: (&'static str, Value),
@@ -61,7 +61,7 @@ pub(crate) struct Protected {
 
 /// Runs the operation that matches the key's purpose, such as encrypt or sign, with its primary
 /// version.
-pub(crate) async fn protect(client: &Client, key: &Value) -> Result<Protected, Code> {
+pub(crate) async fn protect(client: &Client, key: &Value) -> Result<KeyOutput, Code> {
     let name = key["name"].as_str().expect("a name");
     let ask = async |call: &str, body: &Value| {
         post(client, &format!("{name}/{call}"), body.clone()).await
@@ -109,17 +109,17 @@ pub(crate) async fn protect(client: &Client, key: &Value) -> Result<Protected, C
         }
     };
     assert!(!expected.1.is_null(), "{name} answered nothing");
-    Ok(Protected { call, body, expected })
+    Ok(KeyOutput { call, body, expected })
 }
 
-impl Protected {
+impl KeyOutput {
     /// Whether the output is checked by an inverse operation such as decrypt. `agree` and `derive`
     /// are checked by repeating them.
-    pub(crate) fn is_processed(&self) -> bool {
+    pub(crate) fn has_inverse(&self) -> bool {
         !matches!(self.call, "agree" | "derive")
     }
 
-    pub(crate) async fn open(&self, client: &Client, name: &str, accepts: bool) -> Told {
+    pub(crate) async fn open(&self, client: &Client, name: &str, accepts: bool) -> ApiResult {
         let mut body = self.body.clone();
         if accepts {
             body["accept_compromised"] = json!(true);
@@ -131,7 +131,12 @@ impl Protected {
 }
 
 /// Imports key material: fetches import parameters, encrypts the material with HPKE and submits it.
-pub(crate) async fn import(client: &Client, name: &str, material: &[u8], mut body: Value) -> Told {
+pub(crate) async fn import(
+    client: &Client,
+    name: &str,
+    material: &[u8],
+    mut body: Value,
+) -> ApiResult {
     let parameters = post(client, &format!("{name}/import-parameters"), json!({})).await?;
     let sealed = crypto::seal::seal(
         &bytes(&parameters["public_key"]),

@@ -7,7 +7,7 @@ use wire::{Binding, Bindings, CreateBinding, TokenRole};
 use crate::choice::one_of;
 use crate::display::output::{notice, rows};
 use crate::display::page::Table;
-use crate::{Failure, Global, display::tip};
+use crate::{CliError, GlobalOptions, display::tip};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -19,7 +19,7 @@ pub enum Command {
         #[arg(long, value_parser = one_of!(TokenRole))]
         role: TokenRole,
         #[command(flatten)]
-        scope: Scope,
+        scope: ScopeOption,
     },
     /// List bindings
     List {
@@ -30,40 +30,40 @@ pub enum Command {
         #[arg(long, value_parser = one_of!(TokenRole))]
         role: Option<TokenRole>,
         #[command(flatten)]
-        scope: Scope,
+        scope: ScopeOption,
     },
     /// Delete a role binding, with immediate effect on every node
     Delete {
         /// The id of the binding
         id: String,
         #[command(flatten)]
-        scope: Scope,
+        scope: ScopeOption,
     },
 }
 
 #[derive(Args, Debug)]
-pub struct Scope {
+pub struct ScopeOption {
     /// Use the cluster scope, which covers every namespace; default: the current namespace
     #[arg(long)]
     cluster: bool,
 }
 
-impl Scope {
+impl ScopeOption {
     pub(crate) fn place(&self) -> Place {
         if self.cluster { Place::Cluster } else { Place::Namespace }
     }
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let (Command::Create { scope, .. }
     | Command::List { scope, .. }
     | Command::Delete { scope, .. }) = &command;
     let place = scope.place();
     let done = call(command, global).await;
-    done.map_err(|failure| tip::at(failure, &place, "--namespace and --cluster", global))
+    done.map_err(|failure| tip::for_scope(failure, &place, "--namespace and --cluster", global))
 }
 
-async fn call(command: Command, global: &Global) -> Result<(), Failure> {
+async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.client()?;
     match command {
         Command::Create { subject, role, scope } => {
@@ -95,5 +95,5 @@ pub(crate) fn table(bindings: &[Binding]) -> Table {
         ]
     };
     rows(["ID", "SUBJECT", "ROLE", "SCOPE", "CREATED", "INHERITED"], bindings.iter().map(row))
-        .spare(["CREATED", "INHERITED"])
+        .droppable(["CREATED", "INHERITED"])
 }

@@ -12,7 +12,7 @@ use wire::{
 use crate::choice::one_of;
 use crate::display::output::{facts, list, notice, or_dash, rows};
 use crate::display::page::Page;
-use crate::{Failure, Global, access::policy, input::values};
+use crate::{CliError, GlobalOptions, access::policy, input::values};
 
 #[derive(Args, Debug)]
 pub struct Explain {
@@ -27,7 +27,7 @@ pub struct Explain {
     #[arg(long)]
     check: bool,
     #[command(flatten)]
-    call: Call,
+    call: CallOptions,
 }
 
 #[derive(Args, Debug)]
@@ -36,23 +36,23 @@ pub struct WhoCan {
     #[arg(long)]
     seen: bool,
     #[command(flatten)]
-    call: Call,
+    call: CallOptions,
 }
 
 #[derive(Args, Debug)]
-struct Call {
+struct CallOptions {
     /// The action, such as `decrypt` or `create_key`; `policy schema` lists them all
     action: String,
     /// The name of the key, for an action on a key
     #[arg(long, short)]
     key: Option<String>,
     #[command(flatten)]
-    context: Context,
+    context: ContextOptions,
 }
 
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Context of the call")]
-struct Context {
+struct ContextOptions {
     /// How the caller authenticates
     #[arg(long, value_parser = one_of!(AuthMethod))]
     method: Option<AuthMethod>,
@@ -91,7 +91,7 @@ struct Context {
     roles: Vec<TokenRole>,
 }
 
-impl Context {
+impl ContextOptions {
     fn given(self) -> Option<CallContext> {
         let context = CallContext {
             method: self.method,
@@ -112,27 +112,27 @@ impl Context {
 }
 
 impl Explain {
-    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
-        let Self { principal, groups, check, call: Call { action, key, context } } = self;
+    pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
+        let Self { principal, groups, check, call: CallOptions { action, key, context } } = self;
         let groups = (!groups.is_empty()).then_some(groups);
         let body = wire::Explain { principal, groups, action, key, context: context.given() };
         let explained = global.client()?.explain(&body).await?;
         global.show(&explained, explanation)?;
-        remark_on(&body.action);
+        print_action_note(&body.action);
         if check && explained.decision != "allow" {
-            return Err(Failure::Unfit("the call is denied".to_owned()));
+            return Err(CliError::Rejected("the call is denied".to_owned()));
         }
         Ok(())
     }
 }
 
 impl WhoCan {
-    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
-        let Self { seen, call: Call { action, key, context } } = self;
+    pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
+        let Self { seen, call: CallOptions { action, key, context } } = self;
         let body = wire::WhoCan { action, key, context: context.given(), seen };
         let permitted = global.client()?.who_can(&body).await?;
         global.show(&permitted, subjects)?;
-        remark_on(&body.action);
+        print_action_note(&body.action);
         if permitted.is_cut {
             notice(format!(
                 "warning: the list is truncated to {} entries",
@@ -144,7 +144,7 @@ impl WhoCan {
 }
 
 /// Prints a note if the CLI command with the same name as `action` needs a different permission.
-fn remark_on(action: &str) {
+fn print_action_note(action: &str) {
     match action {
         "encrypt" => notice(
             "`encrypt` is the API action. The command `strongroom encrypt` needs \
@@ -161,13 +161,13 @@ fn remark_on(action: &str) {
 fn explanation(explained: &Explanation) -> Page {
     let Explanation { decision, by, missing_context, note, .. } = explained;
     let missing = (!missing_context.is_empty()).then(|| ("may depend on", list(missing_context)));
-    let told = [("decision", decision.clone())].into_iter().chain(missing);
+    let fields = [("decision", decision.clone())].into_iter().chain(missing);
     let row = |it: &Reason| {
         let effect = if it.erred { format!("{} (erred)", it.effect) } else { it.effect.clone() };
         [it.id.clone(), effect, it.scope.clone(), or_dash(it.role.as_ref())]
     };
     let nothing = if note.is_some() { "" } else { "no role and no policy permits it" };
-    let page = facts(told.chain(note.clone().map(|note| ("note", note))))
+    let page = facts(fields.chain(note.clone().map(|note| ("note", note))))
         .and(rows(["BY", "EFFECT", "SCOPE", "ROLE"], by.iter().map(row)).when_empty(nothing));
     by.iter().fold(page, |page, it| page.and(quoted(&it.id, &it.scope, it.text.as_deref())))
 }
@@ -187,11 +187,12 @@ fn subjects(permitted: &Permitted) -> Page {
     let table = rows(header, permitted.subjects.iter().map(row)).when_empty("nobody");
     let texts = permitted.subjects.iter().map(|it| quoted(&it.by, &it.scope, it.text.as_deref()));
     let texts: std::collections::BTreeSet<_> = texts.collect();
-    texts.into_iter().fold(table.spare(["BY"]).into(), Page::and_detail)
+    texts.into_iter().fold(table.droppable(["BY"]).into(), Page::and_detail)
 }
 
 fn quoted(id: &str, scope: &str, text: Option<&str>) -> String {
-    text.map(|text| format!("// {id} of {scope}\n{}", policy::shown(text))).unwrap_or_default()
+    text.map(|text| format!("// {id} of {scope}\n{}", policy::for_display(text)))
+        .unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -199,12 +200,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::typed;
+    use crate::testing::parse_args;
 
     #[test]
     fn the_context_has_only_what_was_typed() {
-        assert_eq!(typed::<WhoCan>("decrypt --key a").call.context.given(), None);
-        let context = typed::<WhoCan>("decrypt --mfa false --source ::1").call.context.given();
+        assert_eq!(parse_args::<WhoCan>("decrypt --key a").call.context.given(), None);
+        let context = parse_args::<WhoCan>("decrypt --mfa false --source ::1").call.context.given();
         assert_eq!(json!(context), json!({"mfa": false, "source": "::1"}));
     }
 }

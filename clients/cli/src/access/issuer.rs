@@ -9,7 +9,7 @@ use wire::{Issuer, Issuers};
 
 use crate::display::output::{confirm_on_a_terminal, facts, list, notice, or_dash, rows};
 use crate::display::page::Page;
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -40,7 +40,7 @@ pub enum Command {
     },
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.client()?;
     match command {
         Command::Put(put) => {
@@ -73,7 +73,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         Command::Refresh { name } => {
             let issuer = client.refresh_issuer(&name).await?;
             global.show(&issuer, page)?;
-            trouble(&issuer).map_or(Ok(()), |trouble| Err(Failure::Unfit(trouble)))
+            fetch_error(&issuer).map_or(Ok(()), |trouble| Err(CliError::Rejected(trouble)))
         }
         Command::Delete { name, yes } => {
             let question =
@@ -92,14 +92,14 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
 pub(crate) fn warnings(issuer: &Issuer) -> impl Iterator<Item = String> {
     let reported =
         issuer.warnings.iter().map(|warning| format!("issuer {}: {warning}", issuer.name));
-    trouble(issuer).into_iter().chain(reported)
+    fetch_error(issuer).into_iter().chain(reported)
 }
 
 fn print_warnings(issuer: &Issuer) {
     warnings(issuer).for_each(|warning| notice(format!("warning: {warning}")));
 }
 
-fn trouble(issuer: &Issuer) -> Option<String> {
+fn fetch_error(issuer: &Issuer) -> Option<String> {
     let state = issuer.keys_state.as_ref()?;
     let since = state.fetched_at.map(|at| format!(" since {at}")).unwrap_or_default();
     let (name, why) = (&issuer.name, state.error.as_ref()?);
@@ -119,7 +119,7 @@ fn page(issuer: &Issuer) -> Page {
     let state = issuer.keys_state.clone().unwrap_or_default();
     let certificates =
         |pem: &Option<String>| text(pem.as_ref().map(|it| it.matches("-----BEGIN").count()));
-    let told = [
+    let fields = [
         ("name", text(Some(&issuer.name))),
         ("kind", text(Some(&issuer.kind))),
         ("url", issuer.url.clone()),
@@ -151,7 +151,7 @@ fn page(issuer: &Issuer) -> Page {
         ("scopes", any(issuer.login.iter().flat_map(|login| &login.scopes))),
         ("revision", text(Some(issuer.revision))),
     ];
-    facts(told.into_iter().filter_map(|(name, value)| Some((name, value?))))
+    facts(fields.into_iter().filter_map(|(name, value)| Some((name, value?))))
 }
 
 fn table(issuers: &[Issuer]) -> Page {
@@ -167,5 +167,5 @@ fn table(issuers: &[Issuer]) -> Page {
         ]
     };
     let header = ["NAME", "KIND", "URL", "KEYS", "FETCHED", "ERROR"];
-    rows(header, issuers.iter().map(row)).spare(["FETCHED"]).into()
+    rows(header, issuers.iter().map(row)).droppable(["FETCHED"]).into()
 }

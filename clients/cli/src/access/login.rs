@@ -18,12 +18,12 @@ use clap::{Args, ValueHint};
 use client::Client;
 use wire::{Caller, Code, LoginIssuer, LoginMethod, Session, Span};
 
-use self::provider::Provider;
-use crate::access::session::{Kept, Sessions};
+use self::provider::OidcProvider;
+use crate::access::session::{SavedSession, SessionStore};
 use crate::display::output::{facts, list, notice, or_dash};
 use crate::display::page::Page;
-use crate::display::target::STANDARD;
-use crate::{Failure, Format, Global, access::binding, access::jwt, input::user_file};
+use crate::display::target::STDIO_PATH;
+use crate::{CliError, Format, GlobalOptions, access::binding, access::jwt, input::user_file};
 
 #[derive(Args, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
@@ -70,7 +70,7 @@ pub struct Login {
 }
 
 impl Login {
-    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+    pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
         let client = global.builder()?.build()?;
         if self.print_id_token {
             let (_, token) = self.id_token(&client).await?;
@@ -79,20 +79,20 @@ impl Login {
         if self.print_token {
             return global.show(&self.session(&client, global).await?, page);
         }
-        let sessions = Sessions::of_the_user().ok_or_else(|| {
-            Failure::local(
+        let sessions = SessionStore::for_current_user().ok_or_else(|| {
+            CliError::local(
                 "there is no directory to save the session in: set XDG_RUNTIME_DIR or HOME, or \
                  use --print-token",
             )
         })?;
         sessions.prepare()?;
         let mut session = self.session(&client, global).await?;
-        sessions.keep(Kept {
+        sessions.save(SavedSession {
             addresses: client.addresses().to_vec(),
             token: session
                 .token
                 .take()
-                .ok_or_else(|| Failure::local("the response has no token"))?,
+                .ok_or_else(|| CliError::local("the response has no token"))?,
             principal: session.principal.clone(),
             expires_at: session.expires_at,
         })?;
@@ -103,7 +103,7 @@ impl Login {
         Ok(())
     }
 
-    async fn session(&self, client: &Client, global: &Global) -> Result<Session, Failure> {
+    async fn session(&self, client: &Client, global: &GlobalOptions) -> Result<Session, CliError> {
         let mut login = wire::Login {
             method: LoginMethod::Jwt,
             issuer: self.issuer.clone(),
@@ -116,10 +116,11 @@ impl Login {
         let mut jwt_file = self.jwt_file.clone();
         if self.machine {
             login.method = LoginMethod::Machine;
-            login.secret = Some(secret(self.secret_file.as_deref().unwrap_or(STANDARD.as_ref()))?);
+            login.secret =
+                Some(secret(self.secret_file.as_deref().unwrap_or(STDIO_PATH.as_ref()))?);
         } else if self.certificate {
             if global.client_cert.is_none() {
-                return Err(Failure::local("--certificate needs --client-cert and --client-key"));
+                return Err(CliError::local("--certificate needs --client-cert and --client-key"));
             }
             login.method = LoginMethod::Certificate;
         } else if self.kubernetes {
@@ -138,10 +139,10 @@ impl Login {
     }
 
     /// Logs in at the identity provider. Returns the issuer's name and the ID token.
-    async fn id_token(&self, client: &Client) -> Result<(String, String), Failure> {
+    async fn id_token(&self, client: &Client) -> Result<(String, String), CliError> {
         let issuer = choose(client.login_issuers().await?, self.issuer.as_deref())?;
         let name = issuer.name.clone();
-        let mut provider = Provider::discover(issuer, self.issuer_cacert.as_deref()).await?;
+        let mut provider = OidcProvider::discover(issuer, self.issuer_cacert.as_deref()).await?;
         if let Some(secret) = self.client_secret.clone().filter(|secret| !secret.is_empty()) {
             provider.client_secret = Some(secret);
         }
@@ -154,15 +155,15 @@ impl Login {
     }
 }
 
-fn secret(file: &Path) -> Result<String, Failure> {
-    if file.as_os_str() == STANDARD && io::stdin().is_terminal() {
-        return Err(Failure::local(
+fn secret(file: &Path) -> Result<String, CliError> {
+    if file.as_os_str() == STDIO_PATH && io::stdin().is_terminal() {
+        return Err(CliError::local(
             "a terminal would show the secret: use --secret-file or a pipe",
         ));
     }
-    let secret = user_file::word(file, "secret")?;
+    let secret = user_file::text_value(file, "secret")?;
     if !secret.starts_with("srm.") {
-        return Err(crate::input::source::unread(
+        return Err(crate::input::source::read_error(
             file,
             "it must contain a machine secret (`srm.…`)",
         ));
@@ -170,46 +171,46 @@ fn secret(file: &Path) -> Result<String, Failure> {
     Ok(secret)
 }
 
-fn jwt_in(file: &Path) -> Result<String, Failure> {
-    let text = user_file::word(file, "id_token")?;
+fn jwt_in(file: &Path) -> Result<String, CliError> {
+    let text = user_file::text_value(file, "id_token")?;
     match jwt::claims(&text) {
         Some(_) => Ok(text),
-        None => Err(crate::input::source::unread(file, "it has no JWT")),
+        None => Err(crate::input::source::read_error(file, "it has no JWT")),
     }
 }
 
-fn choose(mut issuers: Vec<LoginIssuer>, asked: Option<&str>) -> Result<LoginIssuer, Failure> {
+fn choose(mut issuers: Vec<LoginIssuer>, requested: Option<&str>) -> Result<LoginIssuer, CliError> {
     let names = list(issuers.iter().map(|issuer| &issuer.name));
     if issuers.is_empty() {
-        return Err(Failure::Unfit(
+        return Err(CliError::Rejected(
             "the cluster has no issuer for interactive login: an admin can add one with `issuer \
              put --client-id`"
                 .to_owned(),
         ));
     }
-    issuers.retain(|issuer| asked.is_none_or(|asked| issuer.name == asked));
+    issuers.retain(|issuer| requested.is_none_or(|requested| issuer.name == requested));
     match issuers.pop() {
         Some(issuer) if issuers.is_empty() => Ok(issuer),
-        _ => Err(Failure::local(format_args!("name one of these with --issuer: {names}"))),
+        _ => Err(CliError::local(format_args!("name one of these with --issuer: {names}"))),
     }
 }
 
 fn page(session: &Session) -> Page {
-    let told = [
+    let fields = [
         ("principal", session.principal.clone()),
         ("groups", list(&session.groups)),
         ("expires", session.expires_at.to_string()),
         ("id", session.id.clone()),
     ];
-    facts(told.into_iter().chain(session.token.clone().map(|token| ("token", token))))
+    facts(fields.into_iter().chain(session.token.clone().map(|token| ("token", token))))
 }
 
 /// Ends the session saved by `login`, or else the session whose token was given explicitly.
-pub(crate) async fn logout(global: &Global) -> Result<(), Failure> {
+pub(crate) async fn logout(global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.builder()?.build()?;
-    let sessions = Sessions::of_the_user();
-    let kept = sessions.as_ref().and_then(|sessions| sessions.find(client.addresses()));
-    let (Some(sessions), Some(kept)) = (sessions, kept) else {
+    let sessions = SessionStore::for_current_user();
+    let saved = sessions.as_ref().and_then(|sessions| sessions.find(client.addresses()));
+    let (Some(sessions), Some(saved)) = (sessions, saved) else {
         if global.token()?.is_none() {
             notice("no session is kept for these addresses");
             return Ok(());
@@ -219,14 +220,14 @@ pub(crate) async fn logout(global: &Global) -> Result<(), Failure> {
         return Ok(());
     };
     // Delete the local token first, so that it is removed even if the cluster is unreachable.
-    sessions.forget(client.addresses())?;
-    match client.with_token(&kept.token)?.logout().await {
-        Ok(()) => notice(format!("logged out {}", kept.principal)),
+    sessions.remove(client.addresses())?;
+    match client.with_token(&saved.token)?.logout().await {
+        Ok(()) => notice(format!("logged out {}", saved.principal)),
         Err(error) if error.code() == Some(Code::Unauthenticated) => {
             notice("the session had ended already");
         }
         Err(error) => {
-            let end = kept.expires_at;
+            let end = saved.expires_at;
             notice(format!("warning: the session is deleted here, but may be valid until {end}"));
             return Err(error.into());
         }
@@ -234,7 +235,7 @@ pub(crate) async fn logout(global: &Global) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(crate) async fn whoami(global: &Global) -> Result<(), Failure> {
+pub(crate) async fn whoami(global: &GlobalOptions) -> Result<(), CliError> {
     let caller = global.client()?.whoami().await?;
     if global.client_cert.is_some()
         && let (Some(_), Some(given)) = (global.token()?, global.given_credential())

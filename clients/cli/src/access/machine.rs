@@ -9,7 +9,7 @@ use wire::{CreateMachine, CreateMachineSecret, Machine, MachineSecret, Machines,
 
 use crate::display::output::{facts, list, notice, or_dash, rows};
 use crate::display::page::Page;
-use crate::{Failure, Format, Global, display::tip, input::user_file};
+use crate::{CliError, Format, GlobalOptions, display::tip, input::user_file};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -73,12 +73,12 @@ pub enum Secret {
     },
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let done = call(command, global).await;
-    done.map_err(|failure| tip::at(failure, &Place::Namespace, "--namespace", global))
+    done.map_err(|failure| tip::for_scope(failure, &Place::Namespace, "--namespace", global))
 }
 
-async fn call(command: Command, global: &Global) -> Result<(), Failure> {
+async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.client()?;
     match command {
         Command::Create { name, session_ttl, source } => {
@@ -101,17 +101,17 @@ async fn call(command: Command, global: &Global) -> Result<(), Failure> {
 }
 
 impl Secret {
-    async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         match self {
             Self::Create { machine, ttl, uses, source, recipient } => {
                 let source = source.iter().map(ToString::to_string).collect();
                 let recipient = recipient.as_deref().map(user_file::public_key).transpose()?;
                 let body = CreateMachineSecret { ttl, uses, source, recipient };
                 let made = client.create_machine_secret(&machine, &body).await?;
-                let told = match (&made.value.secret, &made.value.sealed) {
+                let secret_field = match (&made.value.secret, &made.value.sealed) {
                     (Some(secret), _) => ("secret", secret.clone()),
                     (None, Some(sealed)) => ("sealed", sealed.to_string()),
-                    (None, None) => return Err(Failure::local("the response has no secret")),
+                    (None, None) => return Err(CliError::local("the response has no secret")),
                 };
                 if made.value.sealed.is_some() {
                     notice(format!(
@@ -122,9 +122,9 @@ impl Secret {
                 // As for tokens, `-o name` prints the secret itself, which is shown only once.
                 global.show(&made.value, |made| {
                     if global.format == Format::Name {
-                        told.1.into()
+                        secret_field.1.into()
                     } else {
-                        facts([("id", made.id.clone()), told])
+                        facts([("id", made.id.clone()), secret_field])
                     }
                 })
             }
@@ -155,7 +155,7 @@ fn page(machine: &Machine) -> Page {
         ("created", machine.created_at.to_string()),
         ("revision", machine.revision.to_string()),
     ])
-    .and(rows(header, machine.secrets.iter().map(row)).spare(["CREATED"]).when_empty(""))
+    .and(rows(header, machine.secrets.iter().map(row)).droppable(["CREATED"]).when_empty(""))
 }
 
 fn table(machines: &[Machine]) -> Page {
@@ -164,5 +164,5 @@ fn table(machines: &[Machine]) -> Page {
         [it.name.clone(), it.principal.clone(), ttl, created, list(&it.source)]
     };
     let header = ["NAME", "PRINCIPAL", "SESSION", "CREATED", "SOURCE"];
-    rows(header, machines.iter().map(row)).spare(["CREATED"]).into()
+    rows(header, machines.iter().map(row)).droppable(["CREATED"]).into()
 }

@@ -10,7 +10,7 @@ use wire::{Code, CreateNamespace, Namespace, Namespaces, Patch, UpdateNamespace}
 
 use crate::display::output::{confirm_on_a_terminal, facts, notice, or_dash, rows};
 use crate::display::page::Page;
-use crate::{Failure, Global, display::tip, input::values};
+use crate::{CliError, GlobalOptions, display::tip, input::values};
 
 const QUOTAS: [&str; 8] = [
     "keys",
@@ -26,7 +26,7 @@ const QUOTAS: [&str; 8] = [
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Create a namespace
-    Create(Settings),
+    Create(NamespaceOptions),
     /// List the namespaces that you may see
     List,
     /// Show a namespace, with its quotas and usage
@@ -37,24 +37,24 @@ pub enum Command {
     /// Change the labels and quotas of a namespace
     Update {
         #[command(flatten)]
-        settings: Settings,
+        settings: NamespaceOptions,
         /// A label to remove; repeat it for each
         #[arg(long = "remove-label", value_name = "NAME")]
         removed: Vec<String>,
     },
     /// Block all key operations and changes in a namespace; reading and revoking still work
-    Freeze(Confirmed),
+    Freeze(ConfirmOptions),
     /// Put a frozen namespace back into service
     Thaw {
         /// The name of the namespace
         name: String,
     },
     /// Delete an empty namespace; its name cannot be reused
-    Delete(Confirmed),
+    Delete(ConfirmOptions),
 }
 
 #[derive(Args, Debug)]
-pub struct Settings {
+pub struct NamespaceOptions {
     /// The name of the namespace
     name: String,
     /// A label; repeat it for each
@@ -70,7 +70,7 @@ pub struct Settings {
 }
 
 #[derive(Args, Debug)]
-pub struct Confirmed {
+pub struct ConfirmOptions {
     /// The name of the namespace
     name: String,
     /// Do not ask for confirmation
@@ -78,11 +78,11 @@ pub struct Confirmed {
     yes: bool,
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.client()?;
     let namespace = match command {
-        Command::Create(Settings { name, labels, quotas }) => {
-            let (labels, quotas) = (labels.into_iter().collect(), typed(quotas)?);
+        Command::Create(NamespaceOptions { name, labels, quotas }) => {
+            let (labels, quotas) = (labels.into_iter().collect(), quotas_from_args(quotas)?);
             let body = CreateNamespace { name, labels, quotas };
             match client.create_namespace(&body).await {
                 Err(error) if error.code() == Some(Code::AlreadyExists) => {
@@ -90,7 +90,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
                     let is_deleted = shown.is_err_and(|it| it.code() == Some(Code::NotFound));
                     let tip = "it was deleted, and the names of deleted namespaces stay taken";
                     return Err(
-                        Failure::from(error).advised(|_| is_deleted.then(|| tip.to_owned()))
+                        CliError::from(error).with_tip(|_| is_deleted.then(|| tip.to_owned()))
                     );
                 }
                 made => made?,
@@ -98,35 +98,35 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         }
         Command::List => {
             let all = Namespaces {
-                namespaces: client.namespaces().await.map_err(refused)?,
+                namespaces: client.namespaces().await.map_err(with_permission_tip)?,
                 next_page_token: None,
             };
             return global.show(&all, |all| table(&all.namespaces));
         }
-        Command::Show { name } => client.namespace(&name).await.map_err(refused)?,
-        Command::Update { settings: Settings { name, labels, quotas }, removed } => {
+        Command::Show { name } => client.namespace(&name).await.map_err(with_permission_tip)?,
+        Command::Update { settings: NamespaceOptions { name, labels, quotas }, removed } => {
             let set = labels.into_iter().map(|(name, value)| (name, Some(value)));
             let labels: BTreeMap<_, _> =
                 set.chain(removed.into_iter().map(|it| (it, None))).collect();
             let labels = if labels.is_empty() { Patch::Keep } else { Patch::Set(labels) };
             let has_quotas = !quotas.is_empty();
-            let patch = UpdateNamespace { labels, quotas: typed(quotas)?.into() };
+            let patch = UpdateNamespace { labels, quotas: quotas_from_args(quotas)?.into() };
             match client.update_namespace(&name, &patch).await {
                 Err(error) if has_quotas && error.code() == Some(Code::Forbidden) => {
                     let tip =
                         "--quota requires the role `admin` at the cluster, not in the namespace";
-                    return Err(Failure::Advised { error, tip: tip.to_owned() });
+                    return Err(CliError::WithTip { error, tip: tip.to_owned() });
                 }
-                updated => updated.map_err(refused)?,
+                updated => updated.map_err(with_permission_tip)?,
             }
         }
-        Command::Freeze(Confirmed { name, yes }) => {
+        Command::Freeze(ConfirmOptions { name, yes }) => {
             let question = format!("No key of {name} can be used until it is thawed. Freeze it?");
             confirm_on_a_terminal(&question, yes)?;
-            client.freeze_namespace(&name).await.map_err(refused)?
+            client.freeze_namespace(&name).await.map_err(with_permission_tip)?
         }
         Command::Thaw { name } => client.thaw_namespace(&name).await?,
-        Command::Delete(Confirmed { name, yes }) => {
+        Command::Delete(ConfirmOptions { name, yes }) => {
             confirm_on_a_terminal(
                 &format!("The name {name} cannot be used again. Delete it?"),
                 yes,
@@ -141,8 +141,8 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
 
 /// Adds a permission tip that does not mention `--namespace`, which the `namespace` commands
 /// ignore.
-fn refused(error: Error) -> Failure {
-    Failure::from(error).advised(|error| tip::forbidden(error, None))
+fn with_permission_tip(error: Error) -> CliError {
+    CliError::from(error).with_tip(|error| tip::forbidden(error, None))
 }
 
 fn quota(text: &str) -> Result<(String, Option<u32>), String> {
@@ -156,9 +156,11 @@ fn quota(text: &str) -> Result<(String, Option<u32>), String> {
 }
 
 /// Converts `--quota` arguments to an API type, whose field names are the quota names.
-fn typed<T: DeserializeOwned>(quotas: Vec<(String, Option<u32>)>) -> Result<Option<T>, Failure> {
+fn quotas_from_args<T: DeserializeOwned>(
+    quotas: Vec<(String, Option<u32>)>,
+) -> Result<Option<T>, CliError> {
     let given = (!quotas.is_empty()).then(|| Value::from_iter(quotas));
-    given.map(serde_json::from_value).transpose().map_err(Failure::local)
+    given.map(serde_json::from_value).transpose().map_err(CliError::local)
 }
 
 fn labels(namespace: &Namespace) -> String {
@@ -192,7 +194,7 @@ fn table(namespaces: &[Namespace]) -> Page {
         ]
     };
     let header = ["NAME", "STATE", "KEYS", "TOKENS", "MACHINES", "CREATED", "LABELS"];
-    rows(header, namespaces.iter().map(row)).spare(["CREATED", "LABELS"]).into()
+    rows(header, namespaces.iter().map(row)).droppable(["CREATED", "LABELS"]).into()
 }
 
 #[cfg(test)]
@@ -206,7 +208,10 @@ mod tests {
         for name in QUOTAS {
             for (value, sent) in [("7", json!(7)), ("none", Value::Null)] {
                 let given = quota(&format!("{}={value}", name.replace('_', "-"))).unwrap();
-                assert_eq!(json!(typed::<QuotasPatch>(vec![given]).unwrap()), json!({name: sent}));
+                assert_eq!(
+                    json!(quotas_from_args::<QuotasPatch>(vec![given]).unwrap()),
+                    json!({name: sent})
+                );
             }
         }
         assert!(quota("key=1").unwrap_err().contains("versions_per_key"));

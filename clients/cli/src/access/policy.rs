@@ -10,10 +10,10 @@ use clap::{Args, Subcommand, ValueHint};
 use client::{Client, Place};
 use wire::{Policies, Policy, PutPolicy};
 
-use self::draft::Draft;
+use self::draft::PolicySource;
 use crate::display::output::{facts, notice, rows, write};
 use crate::display::page::Page;
-use crate::{Failure, Global, access::binding, display::printable, display::tip};
+use crate::{CliError, GlobalOptions, access::binding, display::printable, display::tip};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -31,7 +31,7 @@ pub enum Command {
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
         #[command(flatten)]
-        owner: Owner,
+        owner: PolicyScope,
     },
     /// Show a policy
     Show {
@@ -41,19 +41,19 @@ pub enum Command {
         #[arg(long)]
         text: bool,
         #[command(flatten)]
-        owner: Owner,
+        owner: PolicyScope,
     },
     /// List the policies of a namespace, the cluster or a key
     List {
         #[command(flatten)]
-        owner: Owner,
+        owner: PolicyScope,
     },
     /// Delete a policy
     Delete {
         /// The name of the policy
         id: String,
         #[command(flatten)]
-        owner: Owner,
+        owner: PolicyScope,
     },
     /// Print the entities, actions and context that policies can refer to
     Schema {
@@ -62,25 +62,25 @@ pub enum Command {
         roles: bool,
     },
     /// Dry-run a policy change against recorded calls, and show the decisions that would differ
-    Test(dry_run::Trial),
+    Test(dry_run::TestOptions),
 }
 
 #[derive(Args, Debug)]
-pub struct Owner {
+pub struct PolicyScope {
     #[command(flatten)]
-    scope: binding::Scope,
+    scope: binding::ScopeOption,
     /// Use the policies attached to this key
     #[arg(long, value_name = "NAME", conflicts_with = "cluster")]
     key: Option<String>,
 }
 
-impl Owner {
+impl PolicyScope {
     fn place(&self) -> Place {
         self.key.clone().map_or_else(|| self.scope.place(), Place::Key)
     }
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let (place, flags) = match &command {
         Command::Put { owner, .. }
         | Command::Show { owner, .. }
@@ -89,14 +89,14 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         Command::Test(trial) => (trial.scope.place(), "--namespace and --cluster"),
         Command::Schema { .. } => return call(command, global).await,
     };
-    call(command, global).await.map_err(|failure| tip::at(failure, &place, flags, global))
+    call(command, global).await.map_err(|failure| tip::for_scope(failure, &place, flags, global))
 }
 
-async fn call(command: Command, global: &Global) -> Result<(), Failure> {
+async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.client()?;
     match command {
         Command::Put { id, file, description, if_match, owner } => {
-            let draft = Draft::read(&file)?;
+            let draft = PolicySource::read(&file)?;
             let careful = match if_match {
                 Some(revision) => client.with_header("If-Match", &format!("\"{revision}\""))?,
                 None => client.clone(),
@@ -104,20 +104,22 @@ async fn call(command: Command, global: &Global) -> Result<(), Failure> {
             let body = PutPolicy { text: draft.text.clone(), description };
             let put = careful.put_policy(&owner.place(), &id, &body).await;
             let policy = put.map_err(|error| draft.locate(error))?;
-            global.show(&policy, about)?;
+            global.show(&policy, summary)?;
             draft.warn(&policy.warnings);
             warn_if_locked_out(&client, &owner.place(), &id, &body).await;
             Ok(())
         }
         Command::Show { id, text, owner } => {
             let policy = client.policy(&owner.place(), &id).await?;
-            Draft::stored(&policy).warn(&policy.warnings);
+            PolicySource::stored(&policy).warn(&policy.warnings);
             match text {
                 true if io::stdout().is_terminal() => {
-                    crate::print(&printable::lines(&shown(&policy.text)))
+                    crate::print(&printable::lines(&for_display(&policy.text)))
                 }
                 true => write(policy.text.as_bytes()),
-                false => global.show(&policy, |policy| about(policy).and(shown(&policy.text))),
+                false => {
+                    global.show(&policy, |policy| summary(policy).and(for_display(&policy.text)))
+                }
             }
         }
         Command::List { owner } => {
@@ -151,7 +153,7 @@ async fn call(command: Command, global: &Global) -> Result<(), Failure> {
             Ok(())
         }
         Command::Schema { roles } => global.show(&client.policy_schema().await?, |it| {
-            shown(if roles { &it.roles } else { &it.schema })
+            for_display(if roles { &it.roles } else { &it.schema })
         }),
         Command::Test(trial) => trial.run(&client, global).await,
     }
@@ -174,7 +176,7 @@ async fn warn_if_locked_out(client: &Client, place: &Place, id: &str, body: &Put
     ));
 }
 
-fn about(policy: &Policy) -> Page {
+fn summary(policy: &Policy) -> Page {
     facts([
         ("id", policy.id.clone()),
         ("scope", policy.scope.clone()),
@@ -190,6 +192,6 @@ fn state(policy: &Policy) -> &'static str {
 
 /// Prepares Cedar text for display by normalizing tabs and CRLF, which would otherwise be printed
 /// as escapes.
-pub(crate) fn shown(text: &str) -> String {
+pub(crate) fn for_display(text: &str) -> String {
     text.trim_end().replace('\t', "    ").replace("\r\n", "\n")
 }

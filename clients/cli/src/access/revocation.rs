@@ -11,14 +11,14 @@ use wire::{RefuseCredential, RevokePrincipal, Span, Time};
 use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Version};
 
 use crate::display::output::notice;
-use crate::{Failure, Global, access::jwt, input::source, input::user_file, input::values};
+use crate::{CliError, GlobalOptions, access::jwt, input::source, input::user_file, input::values};
 
 /// How long a credential stays blocked after it expires, to cover clock skew and sessions that
 /// outlive it.
-const MARGIN: Span = Span::from_days(1);
+const EXPIRY_MARGIN: Span = Span::from_days(1);
 
 #[derive(Debug, Subcommand)]
-pub enum Principal {
+pub enum PrincipalCommand {
     /// Revoke a principal's existing credentials and sessions; its roles, and the tokens and
     /// machines that it created, remain
     Revoke {
@@ -32,7 +32,7 @@ pub enum Principal {
 }
 
 #[derive(Debug, Subcommand)]
-pub enum Credential {
+pub enum CredentialCommand {
     /// Block one JWT or client certificate, and end the sessions created from it
     ///
     /// Blocking an intermediate CA blocks every chain that includes it. Clients do not send root
@@ -51,8 +51,8 @@ pub enum Credential {
     },
 }
 
-impl Principal {
-    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+impl PrincipalCommand {
+    pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
         let Self::Revoke { principal, not_before } = self;
         let body = RevokePrincipal { principal, not_before };
         let client = global.client()?;
@@ -67,23 +67,23 @@ impl Principal {
                 "tip: `token list` still shows it; `strongroom token revoke {id}` removes it"
             ));
         }
-        footprint::tell(&client, &body.principal).await;
+        footprint::report(&client, &body.principal).await;
         Ok(())
     }
 }
 
-impl Credential {
-    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+impl CredentialCommand {
+    pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
         let Self::Refuse { file, sha256, until } = self;
         let (sha256, end, is_authority) = match (file, sha256) {
             (Some(file), _) => read(&file)?,
             (None, sha256) => (sha256.unwrap_or_default(), None, false),
         };
         let later =
-            |end: Time| Time(end.max(Time::now()).0.saturating_add(MARGIN.0)).min(Time::MAX);
+            |end: Time| Time(end.max(Time::now()).0.saturating_add(EXPIRY_MARGIN.0)).min(Time::MAX);
         let until = until.or(end.map(later));
         let until = until
-            .ok_or_else(|| Failure::local("the credential has no expiry time: use --until"))?;
+            .ok_or_else(|| CliError::local("the credential has no expiry time: use --until"))?;
         let body = RefuseCredential { sha256, until };
         global.client()?.refuse_credential(&body).await?;
         notice(format!("refused {} until {until}", body.sha256));
@@ -98,7 +98,7 @@ impl Credential {
 }
 
 /// Reads a credential file, and returns its digest, its expiry, and whether it is a CA certificate.
-fn read(file: &Path) -> Result<(String, Option<Time>, bool), Failure> {
+fn read(file: &Path) -> Result<(String, Option<Time>, bool), CliError> {
     let bytes = user_file::read(file)?;
     let text = files::text(bytes.clone()).unwrap_or_default();
     let (digest, end_s, is_authority) = match jwt::claims(text.trim()) {
@@ -107,14 +107,14 @@ fn read(file: &Path) -> Result<(String, Option<Time>, bool), Failure> {
             (crypto::sha256(text.trim().as_bytes()), end_s, false)
         }
         None => {
-            let unfit = |why| source::unread(file, format_args!("it has no JWT, and {why}"));
+            let unfit = |why| source::read_error(file, format_args!("it has no JWT, and {why}"));
             let all = files::pem::certificates(&bytes).map_err(unfit)?;
             let first = all.split_inclusive("-----END CERTIFICATE-----").next().unwrap_or_default();
-            let leaf = Chain::parse_pem(first).map_err(|why| source::unread(file, why))?;
-            let (_, parsed) =
-                X509Certificate::from_der(&leaf.der).map_err(|why| source::unread(file, why))?;
+            let leaf = Chain::parse_pem(first).map_err(|why| source::read_error(file, why))?;
+            let (_, parsed) = X509Certificate::from_der(&leaf.der)
+                .map_err(|why| source::read_error(file, why))?;
             if is_root(&parsed) {
-                return Err(Failure::local(
+                return Err(CliError::local(
                     "this is a root CA, which clients do not send, so nothing is refused: remove \
                      it from its issuer (`issuer put --roots-file`), or delete the issuer",
                 ));
@@ -152,7 +152,7 @@ fn digest(text: &str) -> Result<String, &'static str> {
 mod tests {
     use super::*;
 
-    fn of(text: &str) -> Result<(String, Option<Time>, bool), Failure> {
+    fn of(text: &str) -> Result<(String, Option<Time>, bool), CliError> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         read(file.path())

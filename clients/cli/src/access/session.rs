@@ -12,15 +12,15 @@ use serde::{Deserialize, Serialize};
 use wire::Time;
 use zeroize::{Zeroize, Zeroizing};
 
-use crate::Failure;
+use crate::CliError;
 use crate::display::notice::notice;
-use crate::display::target::Target;
+use crate::display::target::OutputTarget;
 
 /// The file mode bits for group and others.
-const OTHERS: u32 = 0o077;
+const GROUP_AND_OTHER_BITS: u32 = 0o077;
 
 #[derive(Deserialize, Serialize)]
-pub(crate) struct Kept {
+pub(crate) struct SavedSession {
     /// The cluster addresses given at login, as normalized by the client.
     pub(crate) addresses: Vec<String>,
     pub(crate) token: String,
@@ -28,13 +28,13 @@ pub(crate) struct Kept {
     pub(crate) expires_at: Time,
 }
 
-impl Kept {
+impl SavedSession {
     fn serves(&self, addresses: &[String]) -> bool {
         addresses.iter().all(|address| self.addresses.contains(address))
     }
 
     /// Explains why the cluster probably rejected this session.
-    pub(crate) fn refusal(&self, now: Time) -> String {
+    pub(crate) fn rejection_message(&self, now: Time) -> String {
         let Self { principal, expires_at, .. } = self;
         let why = if *expires_at <= now {
             format!("expired at {expires_at}")
@@ -45,24 +45,24 @@ impl Kept {
     }
 }
 
-impl Drop for Kept {
+impl Drop for SavedSession {
     fn drop(&mut self) {
         self.token.zeroize();
     }
 }
 
-pub(crate) struct Sessions {
+pub(crate) struct SessionStore {
     folder: PathBuf,
 }
 
-impl Sessions {
+impl SessionStore {
     /// Locates the user's session directory. Returns `None` if neither `HOME` nor an XDG directory
     /// is set.
-    pub(crate) fn of_the_user() -> Option<Self> {
-        Self::by(|name| std::env::var_os(name))
+    pub(crate) fn for_current_user() -> Option<Self> {
+        Self::from_env(|name| std::env::var_os(name))
     }
 
-    fn by(variable: impl Fn(&str) -> Option<OsString>) -> Option<Self> {
+    fn from_env(variable: impl Fn(&str) -> Option<OsString>) -> Option<Self> {
         let path = |name| variable(name).map(PathBuf::from).filter(|path| path.is_absolute());
         let base = path("XDG_RUNTIME_DIR")
             .or_else(|| path("XDG_STATE_HOME"))
@@ -76,74 +76,79 @@ impl Sessions {
 
     /// Finds the session for `addresses`. A corrupt or non-private file only causes a warning,
     /// because many commands need no session.
-    pub(crate) fn find(&self, addresses: &[String]) -> Option<Kept> {
+    pub(crate) fn find(&self, addresses: &[String]) -> Option<SavedSession> {
         let all = self.read().inspect_err(|why| notice(format!("warning: {why}"))).ok()?;
         all.into_iter().find(|kept| kept.serves(addresses))
     }
 
     /// Creates the session directory. `login` does this first, so that it does not use up a secret
     /// on a session that it cannot save.
-    pub(crate) fn prepare(&self) -> Result<(), Failure> {
+    pub(crate) fn prepare(&self) -> Result<(), CliError> {
         let folder = &self.folder;
         let made = || {
             DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-            let about = fs::symlink_metadata(folder)?;
-            if !about.is_dir() || !is_own(&about) {
+            let metadata = fs::symlink_metadata(folder)?;
+            if !metadata.is_dir() || !is_own(&metadata) {
                 return Err(io::Error::other("it is a link, or belongs to another user"));
             }
             fs::set_permissions(folder, Permissions::from_mode(0o700))
         };
-        made().map_err(|why| Failure::at(folder, format_args!("cannot keep a session: {why}")))
+        made()
+            .map_err(|why| CliError::in_file(folder, format_args!("cannot keep a session: {why}")))
     }
 
     /// Saves a session, replacing any that share an address with it.
-    pub(crate) fn keep(&self, new: Kept) -> Result<(), Failure> {
+    pub(crate) fn save(&self, new: SavedSession) -> Result<(), CliError> {
         let mut all = self.read().unwrap_or_default();
         all.retain(|old| !old.addresses.iter().any(|address| new.addresses.contains(address)));
         all.push(new);
         self.write(&all)
     }
 
-    pub(crate) fn forget(&self, addresses: &[String]) -> Result<(), Failure> {
+    pub(crate) fn remove(&self, addresses: &[String]) -> Result<(), CliError> {
         let mut all = self.read()?;
         all.retain(|kept| !kept.serves(addresses));
         self.write(&all)
     }
 
-    fn read(&self) -> Result<Vec<Kept>, Failure> {
+    fn read(&self) -> Result<Vec<SavedSession>, CliError> {
         let file = self.file();
         // Treat an inaccessible file as absent: under `sudo -u`, the environment may point to
         // another user's directory.
-        let Ok(about) = fs::symlink_metadata(&file) else { return Ok(Vec::new()) };
-        if !about.is_file() || !is_own(&about) || about.mode() & OTHERS != 0 {
+        let Ok(metadata) = fs::symlink_metadata(&file) else { return Ok(Vec::new()) };
+        if !metadata.is_file() || !is_own(&metadata) || metadata.mode() & GROUP_AND_OTHER_BITS != 0
+        {
             return Err(ignored(&file, "it is not a regular file that only you can access"));
         }
-        let bytes = files::read(&file).map_err(Failure::unread)?;
+        let bytes = files::read(&file).map_err(CliError::unreadable)?;
         // Discard serde's error, which could quote a token.
         serde_json::from_slice(&bytes).map_err(|_| ignored(&file, "it is damaged"))
     }
 
-    fn write(&self, all: &[Kept]) -> Result<(), Failure> {
+    fn write(&self, all: &[SavedSession]) -> Result<(), CliError> {
         let file = self.file();
         // Remove a symlink instead of following it to a location that others might read.
         if all.is_empty() || file.is_symlink() {
-            fs::remove_file(&file).map_err(|error| Failure::at(&file, error))?;
+            fs::remove_file(&file).map_err(|error| CliError::in_file(&file, error))?;
         }
         if all.is_empty() {
             return Ok(());
         }
-        let bytes = Zeroizing::new(serde_json::to_vec_pretty(all).map_err(Failure::local)?);
-        let mut target = Target::open(&file, 0o600, true)?;
-        target.write_all(&bytes).and_then(|()| target.finish()).map_err(Failure::local)
+        let bytes = Zeroizing::new(serde_json::to_vec_pretty(all).map_err(CliError::local)?);
+        let mut target = OutputTarget::open(&file, 0o600, true)?;
+        target.write_all(&bytes).and_then(|()| target.finish()).map_err(CliError::local)
     }
 }
 
-fn is_own(about: &fs::Metadata) -> bool {
-    about.uid() == rustix::process::geteuid().as_raw()
+fn is_own(metadata: &fs::Metadata) -> bool {
+    metadata.uid() == rustix::process::geteuid().as_raw()
 }
 
-fn ignored(file: &Path, why: &str) -> Failure {
-    Failure::at(file, format_args!("{why}, so it is not used; `strongroom login` replaces it"))
+fn ignored(file: &Path, why: &str) -> CliError {
+    CliError::in_file(
+        file,
+        format_args!("{why}, so it is not used; `strongroom login` replaces it"),
+    )
 }
 
 #[cfg(test)]
@@ -154,13 +159,18 @@ mod tests {
         names.split(' ').map(str::to_owned).collect()
     }
 
-    fn kept(names: &str, token: &str) -> Kept {
+    fn kept(names: &str, token: &str) -> SavedSession {
         let (addresses, token) = (addresses(names), token.to_owned());
-        Kept { addresses, token, principal: "user:id/ann".to_owned(), expires_at: Time(1000) }
+        SavedSession {
+            addresses,
+            token,
+            principal: "user:id/ann".to_owned(),
+            expires_at: Time(1000),
+        }
     }
 
-    fn prepared(base: &Path) -> Sessions {
-        let sessions = Sessions::by(|_| Some(base.into())).unwrap();
+    fn prepared(base: &Path) -> SessionStore {
+        let sessions = SessionStore::from_env(|_| Some(base.into())).unwrap();
         sessions.prepare().unwrap();
         sessions
     }
@@ -170,19 +180,19 @@ mod tests {
         let base = tempfile::tempdir().unwrap();
         let sessions = prepared(base.path());
         let found = |names| sessions.find(&addresses(names)).map(|kept| kept.token.clone());
-        sessions.keep(kept("a b", "one")).unwrap();
-        sessions.keep(kept("c", "two")).unwrap();
+        sessions.save(kept("a b", "one")).unwrap();
+        sessions.save(kept("c", "two")).unwrap();
         assert_eq!(
             [found("b a"), found("b"), found("c")].map(Option::unwrap),
             ["one", "one", "two"]
         );
         assert_eq!([found("a c"), found("a d"), found("d")], [None, None, None]);
 
-        sessions.keep(kept("b", "three")).unwrap();
+        sessions.save(kept("b", "three")).unwrap();
         assert_eq!((found("a"), found("b").unwrap().as_str()), (None, "three"));
-        sessions.forget(&addresses("b")).unwrap();
+        sessions.remove(&addresses("b")).unwrap();
         assert_eq!((found("b"), found("c").unwrap().as_str()), (None, "two"));
-        sessions.forget(&addresses("c")).unwrap();
+        sessions.remove(&addresses("c")).unwrap();
         assert!(!sessions.file().exists());
     }
 
@@ -192,18 +202,18 @@ mod tests {
         DirBuilder::new().mode(0o755).create(base.path().join("strongroom")).unwrap();
         let sessions = prepared(base.path());
         let mode = |path: &Path| fs::metadata(path).unwrap().mode() & 0o777;
-        sessions.keep(kept("a", "one")).unwrap();
+        sessions.save(kept("a", "one")).unwrap();
         assert_eq!((mode(&sessions.folder), mode(&sessions.file())), (0o700, 0o600));
 
         fs::set_permissions(sessions.file(), Permissions::from_mode(0o644)).unwrap();
         assert!(sessions.find(&addresses("a")).is_none());
-        sessions.keep(kept("a", "two")).unwrap();
+        sessions.save(kept("a", "two")).unwrap();
         assert_eq!(mode(&sessions.file()), 0o600);
 
         let elsewhere = base.path().join("elsewhere");
         fs::remove_file(sessions.file()).unwrap();
         std::os::unix::fs::symlink(&elsewhere, sessions.file()).unwrap();
-        sessions.keep(kept("a", "three")).unwrap();
+        sessions.save(kept("a", "three")).unwrap();
         assert!(!elsewhere.exists());
 
         fs::write(sessions.file(), r#"["sr.1.secret"]"#).unwrap();
@@ -215,7 +225,7 @@ mod tests {
     fn the_folder_is_the_first_that_the_environment_names() {
         let file = |set: &[(&str, &str)]| {
             let variable = |name: &str| Some(set.iter().find(|it| it.0 == name)?.1.into());
-            Sessions::by(variable).map(|sessions| sessions.folder)
+            SessionStore::from_env(variable).map(|sessions| sessions.folder)
         };
         let home = ("HOME", "/h");
         assert_eq!(file(&[home, ("XDG_RUNTIME_DIR", "/r")]), Some("/r/strongroom".into()));
@@ -226,8 +236,8 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_says_whether_the_time_was_up() {
-        assert!(kept("a", "t").refusal(Time(1000)).contains("expired at 1970"));
-        assert!(kept("a", "t").refusal(Time(999)).contains("was ended"));
+    fn rejection_message_reports_expiry() {
+        assert!(kept("a", "t").rejection_message(Time(1000)).contains("expired at 1970"));
+        assert!(kept("a", "t").rejection_message(Time(999)).contains("was ended"));
     }
 }

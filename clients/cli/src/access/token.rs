@@ -12,10 +12,10 @@ use wire::{CreateToken, Patch, RenewToken, Span, Time, Token, TokenParent, Token
 
 pub(crate) use self::remarks::about as remarks;
 use self::revoke::Revoke;
-use self::selector::Which;
+use self::selector::TokenSelector;
 use crate::display::output::{facts, list, notice, or_dash, rows};
 use crate::display::page::Table;
-use crate::{Failure, Global, display::tip, input::values};
+use crate::{CliError, GlobalOptions, display::tip, input::values};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -33,7 +33,7 @@ pub enum Command {
     /// `--self`, so that a stolen token cannot renew itself forever.
     Renew {
         #[command(flatten)]
-        which: Which,
+        which: TokenSelector,
         /// The new lifetime, counted from now; default and maximum: the token's original lifetime
         #[arg(long, value_name = "DURATION")]
         ttl: Option<Span>,
@@ -68,12 +68,12 @@ pub struct Create {
     child: bool,
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let done = call(command, global).await;
-    done.map_err(|failure| tip::at(failure, &Place::Namespace, "--namespace", global))
+    done.map_err(|failure| tip::for_scope(failure, &Place::Namespace, "--namespace", global))
 }
 
-async fn call(command: Command, global: &Global) -> Result<(), Failure> {
+async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     let client = global.client()?;
     match command {
         Command::Create(create) => create.run(&client, global).await,
@@ -133,7 +133,7 @@ fn table(tokens: &[Token], of_sessions: bool) -> Table {
 }
 
 impl Create {
-    async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { name, ttl, no_expiry, roles, no_role, source, child } = self;
         let mut remarks = Vec::new();
         if ttl.is_none() && !no_expiry && !child {
@@ -157,7 +157,7 @@ impl Create {
         };
         let made = client.create_token(&body).await.map_err(|error| {
             let place = "at the cluster, where `auditor`, `operator` and `admin` are bound without --namespace";
-            Failure::from(error).advised(|error| tip::forbidden(error, Some(place)).filter(|_| reaches_cluster))
+            CliError::from(error).with_tip(|error| tip::forbidden(error, Some(place)).filter(|_| reaches_cluster))
         })?;
         global
             .show(&made, |made| facts([("id", made.id.clone()), ("token", made.token.clone())]))?;

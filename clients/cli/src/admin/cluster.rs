@@ -9,7 +9,7 @@ use crate::admin::overview::describe;
 use crate::admin::removal::{Evict, Remove};
 use crate::admin::settings::SetSettings;
 use crate::display::output::{facts, notice};
-use crate::{Failure, Global, admin::kek};
+use crate::{CliError, GlobalOptions, admin::kek};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -90,7 +90,7 @@ pub struct RotateCa {
     finish: bool,
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     // `operators public` and `operators sign` work without a cluster, so the client is built on demand.
     let client = || global.client();
     match command {
@@ -186,7 +186,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
     clippy::unnecessary_wraps,
     reason = "it is the last expression of match arms that can fail"
 )]
-fn done(what: &str) -> Result<(), Failure> {
+fn done(what: &str) -> Result<(), CliError> {
     notice(what);
     Ok(())
 }

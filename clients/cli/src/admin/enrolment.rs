@@ -10,7 +10,7 @@ use clap::{Args, ValueHint};
 use client::Client;
 use crypto::sign::{GRANT, MEMBER, OperatorKey};
 use model_types::{Lineage, TokenId};
-use trust::{GrantStatement, Statement};
+use trust::{GrantStatement, MemberStatement};
 use wire::{
     Approve as ApproveBody, Bytes64, CreateJoinToken, GrantJoins, Join, JoinTokenStatus,
     MemberRole, Span, Time,
@@ -21,7 +21,7 @@ use crate::choice::one_of;
 use crate::display::output::{confirm_by, facts, notice, or_dash, rows};
 use crate::display::page::{Page, Table};
 use crate::kit::{self, operator_keys, signatures};
-use crate::{Failure, display::printable, display::target};
+use crate::{CliError, display::printable, display::target};
 
 #[derive(Args, Debug)]
 pub struct JoinToken {
@@ -88,7 +88,7 @@ pub struct Approve {
 }
 
 impl JoinToken {
-    pub(crate) async fn run(self, client: &Client) -> Result<wire::JoinToken, Failure> {
+    pub(crate) async fn run(self, client: &Client) -> Result<wire::JoinToken, CliError> {
         let signers = self.auto_approve.then(|| operator_keys(&self.operator_keys)).transpose()?;
         let mut made = client.create_join_token(&self.body()).await?;
         if let Some(signers) = signers {
@@ -119,14 +119,14 @@ impl JoinToken {
         client: &Client,
         made: &wire::JoinToken,
         operators: &[OperatorKey],
-    ) -> Result<Zeroizing<String>, Failure> {
-        let malformed = || Failure::local("the server's join token is malformed");
+    ) -> Result<Zeroizing<String>, CliError> {
+        let malformed = || CliError::local("the server's join token is malformed");
         let parts: Vec<&str> = made.token.split('.').collect();
         let [_, id, _, lineage, _] = parts.as_slice() else { return Err(malformed()) };
         let token = TokenId::parse(id).ok_or_else(malformed)?;
         let lineage = Lineage::parse(lineage).ok_or_else(malformed)?;
         let mut seed = Zeroizing::new([0; 32]);
-        crypto::random(seed.as_mut()).map_err(Failure::local)?;
+        crypto::random(seed.as_mut()).map_err(CliError::local)?;
         let statement = GrantStatement {
             lineage,
             token,
@@ -161,18 +161,19 @@ pub(crate) fn tokens_table(tokens: &[JoinTokenStatus]) -> Table {
             ]
         }),
     );
-    table.spare(["ROLE", "ZONE"])
+    table.droppable(["ROLE", "ZONE"])
 }
 
 impl Approve {
-    pub(crate) async fn run(self, client: &Client) -> Result<(), Failure> {
+    pub(crate) async fn run(self, client: &Client) -> Result<(), CliError> {
         let keys = operator_keys(&self.operator_keys)?;
         let joins = client.joins().await?;
         let join = pick(&joins, self.join.as_deref())?;
-        let statement: Statement = trust::decode(&join.statement.0).map_err(Failure::local)?;
+        let statement: MemberStatement =
+            trust::decode(&join.statement.0).map_err(CliError::local)?;
         let fingerprint = statement.fingerprint();
         if fingerprint != join.fingerprint || statement.name != join.name {
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "the server shows node {:?} with fingerprint {}, but the statement to be signed is for \
                  {:?} with {fingerprint}: do not trust that server",
                 join.name, join.fingerprint, statement.name,
@@ -193,20 +194,20 @@ impl Approve {
         ];
         // When prompting, show the fingerprint last and on its own, so that text supplied by the
         // node cannot imitate it.
-        let asks = self.fingerprint.is_none() && !self.yes && std::io::stdin().is_terminal();
-        if !asks {
+        let will_prompt = self.fingerprint.is_none() && !self.yes && std::io::stdin().is_terminal();
+        if !will_prompt {
             shown.push(("fingerprint", fingerprint.clone()));
         }
         notice(facts(shown));
         match self.fingerprint.as_deref().map(str::trim) {
             Some(expected) if expected == fingerprint => {}
             Some(expected) => {
-                return Err(Failure::local(format_args!(
+                return Err(CliError::local(format_args!(
                     "expected fingerprint {expected}, got {fingerprint}: nothing is signed"
                 )));
             }
             None if self.yes => {}
-            None => compare(&fingerprint)?,
+            None => confirm_fingerprint(&fingerprint)?,
         }
         let mut signatures = signatures(&keys, MEMBER, &join.statement.0);
         for file in &self.signatures {
@@ -225,7 +226,7 @@ impl Approve {
 }
 
 /// Prompts the user to compare the fingerprint with the one that the joining node printed.
-fn compare(fingerprint: &str) -> Result<(), Failure> {
+fn confirm_fingerprint(fingerprint: &str) -> Result<(), CliError> {
     let (first, _) = fingerprint.split_once('-').unwrap_or((fingerprint, ""));
     let question =
         format!("\n{fingerprint}\n\nIf the node shows the same fingerprint, type its first group");
@@ -233,21 +234,23 @@ fn compare(fingerprint: &str) -> Result<(), Failure> {
 }
 
 /// Reads a signature file written by `cluster approve --out`: 64 hex-encoded bytes per operator.
-fn read_signature(file: &Path) -> Result<Vec<u8>, Failure> {
+fn read_signature(file: &Path) -> Result<Vec<u8>, CliError> {
     let text = kit::read(file)?;
-    hex::decode(text.trim()).map_err(|error| Failure::at(file, error))
+    hex::decode(text.trim()).map_err(|error| CliError::in_file(file, error))
 }
 
-fn pick<'a>(joins: &'a [Join], asked: Option<&str>) -> Result<&'a Join, Failure> {
-    let fits = |join: &&Join| asked.is_none_or(|asked| asked == join.id || asked == join.name);
+fn pick<'a>(joins: &'a [Join], requested: Option<&str>) -> Result<&'a Join, CliError> {
+    let fits = |join: &&Join| {
+        requested.is_none_or(|requested| requested == join.id || requested == join.name)
+    };
     let mut matching = joins.iter().filter(fits);
     match (matching.next(), matching.next()) {
         (Some(join), None) => Ok(join),
-        (None, _) => Err(Failure::local(match asked {
-            Some(asked) => format!("no node waits to join as {asked:?}"),
+        (None, _) => Err(CliError::local(match requested {
+            Some(requested) => format!("no node waits to join as {requested:?}"),
             None => "no node waits to join".to_owned(),
         })),
-        (Some(_), Some(_)) => Err(Failure::local(format!(
+        (Some(_), Some(_)) => Err(CliError::local(format!(
             "several nodes wait to join: name one of them\n{}",
             Page::from(joins_table(joins))
         ))),
@@ -269,7 +272,7 @@ pub(crate) fn joins_table(joins: &[Join]) -> Table {
             ]
         }),
     );
-    table.spare(["REQUESTED", "REPLACES", "ROLE", "ZONE"])
+    table.droppable(["REQUESTED", "REPLACES", "ROLE", "ZONE"])
 }
 
 #[cfg(test)]
@@ -281,7 +284,8 @@ mod tests {
     #[tokio::test]
     async fn keys_of_operators_are_read_for_a_grant_only() {
         let limit = Duration::from_millis(50);
-        let nobody = Client::builder(["https://127.0.0.1:1"]).deadline(limit).build().unwrap();
+        let offline_client =
+            Client::builder(["https://127.0.0.1:1"]).deadline(limit).build().unwrap();
         let token = |auto_approve| JoinToken {
             name: None,
             name_pattern: None,
@@ -292,9 +296,9 @@ mod tests {
             auto_approve,
             operator_keys: vec!["/no/such/key".into()],
         };
-        let failure = token(true).run(&nobody).await.unwrap_err();
-        assert!(matches!(failure, Failure::Local(_)), "{failure}");
-        let failure = token(false).run(&nobody).await.unwrap_err();
-        assert!(matches!(failure, Failure::Client(_)), "{failure}");
+        let failure = token(true).run(&offline_client).await.unwrap_err();
+        assert!(matches!(failure, CliError::Local(_)), "{failure}");
+        let failure = token(false).run(&offline_client).await.unwrap_err();
+        assert!(matches!(failure, CliError::Client(_)), "{failure}");
     }
 }

@@ -19,7 +19,7 @@ use zeroize::Zeroizing;
 
 use crate::display::output::notice;
 use crate::kit::{self, operator_key};
-use crate::{Failure, display::target};
+use crate::{CliError, display::target};
 
 /// The length of a new shared secret: 256 random bits.
 const SECRET_BYTES: usize = 32;
@@ -67,21 +67,21 @@ pub struct Grant {
     out: PathBuf,
 }
 
-struct Files {
+struct GrantPaths {
     secret: PathBuf,
     operators: PathBuf,
     grant: PathBuf,
 }
 
-pub(crate) fn run(command: Command) -> Result<(), Failure> {
+pub(crate) fn run(command: Command) -> Result<(), CliError> {
     match command {
         Command::Grant(grant) => grant.run(),
     }
 }
 
 impl Grant {
-    fn run(self) -> Result<(), Failure> {
-        let files = Files {
+    fn run(self) -> Result<(), CliError> {
+        let files = GrantPaths {
             secret: self.out.join("secret"),
             operators: self.out.join("operators"),
             grant: self.out.join("grant"),
@@ -94,20 +94,20 @@ impl Grant {
             self.begin(&files, &keys)?
         };
         let granted = trust::decode::<GrantStatement>(&grant.statement);
-        let granted = granted.map_err(|error| Failure::at(&files.grant, error))?;
-        if let Some(option) = self.contradicted(&grant, &granted) {
+        let granted = granted.map_err(|error| CliError::in_file(&files.grant, error))?;
+        if let Some(option) = self.conflicting_option(&grant, &granted) {
             let why = format!(
                 "the grant was created with another {option}: nothing is signed; start again in \
                  an empty folder"
             );
-            return Err(Failure::at(&files.grant, why));
+            return Err(CliError::in_file(&files.grant, why));
         }
         let lineage = granted.lineage;
         let names = trust::encode(&NamesStatement { lineage, names: grant.names.clone() });
         for key in &keys {
             let by = key.public().0;
             if !operators.operators.contains(&by) {
-                return Err(Failure::local(format_args!(
+                return Err(CliError::local(format_args!(
                     "{} is not an operator in {}: nothing is signed",
                     hex::encode(by),
                     files.operators.display()
@@ -144,7 +144,11 @@ impl Grant {
     }
 
     /// Returns the first option given by this signer that conflicts with the existing grant.
-    fn contradicted(&self, file: &GrantFile, granted: &GrantStatement) -> Option<&'static str> {
+    fn conflicting_option(
+        &self,
+        file: &GrantFile,
+        granted: &GrantStatement,
+    ) -> Option<&'static str> {
         let names = &self.certificate_names;
         let outlasts =
             |ttl: Span| granted.expires_at.0 > Time::now().0.saturating_add(ttl.as_millis());
@@ -166,39 +170,39 @@ impl Grant {
     /// shared secret and the operators' public keys.
     fn begin(
         &self,
-        files: &Files,
+        files: &GrantPaths,
         keys: &[OperatorKey],
-    ) -> Result<(OperatorsFile, GrantFile), Failure> {
+    ) -> Result<(OperatorsFile, GrantFile), CliError> {
         let mut all: Vec<[u8; 32]> = keys.iter().map(|key| key.public().0).collect();
         all.extend(&self.others);
         let count = all.len();
         all.sort_unstable();
         all.dedup();
         if all.len() != count {
-            return Err(Failure::local("an operator is given twice"));
+            return Err(CliError::local("an operator is given twice"));
         }
         if !(1..=count).contains(&usize::from(self.threshold)) {
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "--threshold {} must be between 1 and the number of operators ({count})",
                 self.threshold
             )));
         }
-        fs::create_dir_all(&self.out).map_err(|error| Failure::at(&self.out, error))?;
+        fs::create_dir_all(&self.out).map_err(|error| CliError::in_file(&self.out, error))?;
         if !files.secret.exists() {
-            let secret = SecretBytes::random(SECRET_BYTES).map_err(Failure::local)?;
+            let secret = SecretBytes::random(SECRET_BYTES).map_err(CliError::local)?;
             let text = Zeroizing::new(secret.expose(|bytes| hex::encode(bytes) + "\n"));
             kit::write(&files.secret, text.as_bytes())?;
         }
         let text = kit::read(&files.secret)?;
         let secret =
-            SharedSecret::parse(&text).map_err(|error| Failure::at(&files.secret, error))?;
+            SharedSecret::parse(&text).map_err(|error| CliError::in_file(&files.secret, error))?;
         let mut lineage = Lineage([0; 16]);
-        crypto::random(&mut lineage.0).map_err(Failure::local)?;
+        crypto::random(&mut lineage.0).map_err(CliError::local)?;
         let ends = |ttl: Span| Time::now().0.saturating_add(ttl.as_millis()).min(UNTIL_REVOKED_MS);
         let statement = GrantStatement {
             lineage,
             token: TokenId(join_token(&lineage.0)),
-            key: secret.admitting(&lineage.0).public().0,
+            key: secret.grant_key(&lineage.0).public().0,
             name: None,
             name_pattern: self.name_pattern.clone(),
             zone: None,
@@ -216,21 +220,21 @@ impl Grant {
     }
 }
 
-impl Files {
-    fn operators(&self) -> Result<OperatorsFile, Failure> {
+impl GrantPaths {
+    fn operators(&self) -> Result<OperatorsFile, CliError> {
         let text = kit::read(&self.operators)?;
-        OperatorsFile::parse(&text).map_err(|error| Failure::at(&self.operators, error))
+        OperatorsFile::parse(&text).map_err(|error| CliError::in_file(&self.operators, error))
     }
 
-    fn grant(&self) -> Result<GrantFile, Failure> {
+    fn grant(&self) -> Result<GrantFile, CliError> {
         let text = kit::read(&self.grant)?;
-        GrantFile::parse(&text).map_err(|error| Failure::at(&self.grant, error))
+        GrantFile::parse(&text).map_err(|error| CliError::in_file(&self.grant, error))
     }
 }
 
-fn operator(file: &Path) -> Result<OperatorKey, Failure> {
+fn operator(file: &Path) -> Result<OperatorKey, CliError> {
     if crate::global::pem(file).is_none() && !file.exists() {
-        let key = OperatorKey::generate().map_err(Failure::local)?;
+        let key = OperatorKey::generate().map_err(CliError::local)?;
         kit::write(file, key.to_pem().as_bytes())?;
         notice(format!("created the operator key {}", file.display()));
     }
@@ -284,13 +288,13 @@ mod tests {
         }
         let lineage = trust::decode::<GrantStatement>(&both.statement).unwrap().lineage;
         let keys = both.signatures.iter().map(|(by, _)| *by).collect();
-        let pinned = trust::Pinned::first(lineage, trust::Operators { keys, threshold: 2 });
+        let pinned = trust::TrustRoot::initial(lineage, trust::Operators { keys, threshold: 2 });
         let signed = both.names_signatures.iter().cloned();
         let signed: Vec<_> = signed.map(|(by, bytes)| trust::Signature { by, bytes }).collect();
         pinned.verify_names(&both.names, &signed).unwrap();
         pinned.verify_names(&["other.example".into()].into(), &signed).unwrap_err();
-        let stranger = grant(dir, &["eve"], Vec::new(), 1).run().unwrap_err().to_string();
-        assert!(stranger.contains("is not an operator in"), "{stranger}");
+        let error = grant(dir, &["eve"], Vec::new(), 1).run().unwrap_err().to_string();
+        assert!(error.contains("is not an operator in"), "{error}");
         assert_eq!(read(), both);
     }
 

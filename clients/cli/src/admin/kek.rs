@@ -7,18 +7,18 @@ use client::{Client, Error};
 use indicatif::{ProgressBar, ProgressStyle};
 use wire::{ClusterStatus, ExposedVersion, Exposure, KekState, NodeId, OutgoingEpoch, Page};
 
-use crate::Failure;
+use crate::CliError;
 use crate::admin::node::list;
 use crate::display::output::{count, rows};
 use crate::display::page::{self, Table};
 
-const POLL: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Waits until all keys are wrapped under KEK `epoch` or later, and every reachable node has
 /// destroyed the older KEKs. Unreachable nodes do so later.
 ///
 /// Fails if a damaged key cannot be unwrapped and so remains under an older KEK.
-pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result<String, Failure> {
+pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result<String, CliError> {
     let until = Instant::now() + limit;
     let bar = bar();
     loop {
@@ -27,9 +27,9 @@ pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result
                 bar.set_length(cluster.kek.total);
                 bar.set_position(cluster.kek.rewrapped);
                 bar.set_message(phase(&cluster, epoch));
-                if let Some(end) = ended(&cluster, epoch) {
+                if let Some(end) = rotation_outcome(&cluster, epoch) {
                     bar.finish_and_clear();
-                    return end.map_err(Failure::local);
+                    return end.map_err(CliError::local);
                 }
                 None
             }
@@ -41,12 +41,12 @@ pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result
         if Instant::now() >= until {
             bar.finish_and_clear();
             let why = failure.map_or_else(String::new, |error| format!(": {error}"));
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "epoch {epoch} has not replaced the earlier epochs after {limit:?}{why}; the rotation \
                  continues, see `cluster status`"
             )));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -56,14 +56,14 @@ fn bar() -> ProgressBar {
     ProgressBar::new(0).with_style(style)
 }
 
-fn before(cluster: &ClusterStatus, epoch: u32) -> impl Iterator<Item = &OutgoingEpoch> {
+fn epochs_before(cluster: &ClusterStatus, epoch: u32) -> impl Iterator<Item = &OutgoingEpoch> {
     cluster.kek.outgoing.iter().filter(move |one| one.epoch < epoch)
 }
 
 fn phase(cluster: &ClusterStatus, epoch: u32) -> String {
     if cluster.kek.epoch < epoch {
         "distributing the epoch".to_owned()
-    } else if before(cluster, epoch).any(|one| one.versions > one.damaged) {
+    } else if epochs_before(cluster, epoch).any(|one| one.versions > one.damaged) {
         "re-wrapping".to_owned()
     } else {
         "re-wrapped, destroying the old epoch".to_owned()
@@ -71,7 +71,7 @@ fn phase(cluster: &ClusterStatus, epoch: u32) -> String {
 }
 
 /// Returns the outcome of the KEK rotation, or `None` while it is in progress.
-fn ended(cluster: &ClusterStatus, epoch: u32) -> Option<Result<String, String>> {
+fn rotation_outcome(cluster: &ClusterStatus, epoch: u32) -> Option<Result<String, String>> {
     if cluster.kek.epoch < epoch {
         return None;
     }
@@ -79,7 +79,7 @@ fn ended(cluster: &ClusterStatus, epoch: u32) -> Option<Result<String, String>> 
         cluster.nodes.iter().any(|known| known.id == *node && known.phase.is_some())
     };
     let (mut damaged, mut waits) = (0, Vec::new());
-    for one in before(cluster, epoch) {
+    for one in epochs_before(cluster, epoch) {
         let moving = one.versions > one.damaged;
         let held = one.versions == 0 && one.held_by.iter().any(answers);
         if moving || held || (one.versions == 0 && one.state != KekState::Retired) {
@@ -146,7 +146,10 @@ pub(crate) fn exposure(one: &Exposure) -> String {
 }
 
 /// Fetches all key versions that the node's lost HSM can unwrap.
-pub(crate) async fn exposed(client: &Client, node: NodeId) -> Result<Vec<ExposedVersion>, Failure> {
+pub(crate) async fn exposed(
+    client: &Client,
+    node: NodeId,
+) -> Result<Vec<ExposedVersion>, CliError> {
     let mut page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
     let mut all: Vec<ExposedVersion> = Vec::new();
     loop {

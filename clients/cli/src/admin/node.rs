@@ -6,7 +6,7 @@ use std::str::FromStr;
 use client::Client;
 use wire::{ClusterStatus, NodeId, NodeStatus};
 
-use crate::Failure;
+use crate::CliError;
 
 /// A command-line argument that identifies a node. All digits always means an id, even if a node is
 /// named `2`.
@@ -17,7 +17,7 @@ pub enum NodeArgument {
 }
 
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-pub enum NotANode {
+pub enum InvalidNodeArgument {
     #[error("must be the name or the id of a node")]
     Empty,
     #[error("a node id must be at most {}", NodeId::MAX)]
@@ -25,14 +25,14 @@ pub enum NotANode {
 }
 
 impl FromStr for NodeArgument {
-    type Err = NotANode;
+    type Err = InvalidNodeArgument;
 
-    fn from_str(text: &str) -> Result<Self, NotANode> {
+    fn from_str(text: &str) -> Result<Self, InvalidNodeArgument> {
         if text.is_empty() {
-            return Err(NotANode::Empty);
+            return Err(InvalidNodeArgument::Empty);
         }
         if text.bytes().all(|byte| byte.is_ascii_digit()) {
-            return text.parse().map(Self::Id).map_err(|_| NotANode::TooLarge);
+            return text.parse().map(Self::Id).map_err(|_| InvalidNodeArgument::TooLarge);
         }
         Ok(Self::Name(text.to_owned()))
     }
@@ -49,16 +49,16 @@ impl fmt::Display for NodeArgument {
 
 impl NodeArgument {
     /// Resolves the node's id. Only a name requires a request to the cluster.
-    pub(crate) async fn id(&self, client: &Client) -> Result<NodeId, Failure> {
+    pub(crate) async fn id(&self, client: &Client) -> Result<NodeId, CliError> {
         match self {
             Self::Id(id) => Ok(*id),
-            Self::Name(_) => self.among(&client.cluster().await?),
+            Self::Name(_) => self.resolve_in(&client.cluster().await?),
         }
     }
 
     /// Resolves the node's id from a cluster status. Also finds removed nodes whose HSM was
     /// reported lost.
-    pub(crate) fn among(&self, cluster: &ClusterStatus) -> Result<NodeId, Failure> {
+    pub(crate) fn resolve_in(&self, cluster: &ClusterStatus) -> Result<NodeId, CliError> {
         let name = match self {
             Self::Id(id) => return Ok(*id),
             Self::Name(name) => name,
@@ -68,13 +68,13 @@ impl NodeArgument {
         let found = members.clone().chain(lost).find(|(_, known)| *known == name);
         found.map(|(id, _)| id).ok_or_else(|| {
             let known: Vec<_> = members.map(|(id, name)| format!("{name} (id {id})")).collect();
-            Failure::local(format_args!("there is no node {name}, only {}", known.join(", ")))
+            CliError::local(format_args!("there is no node {name}, only {}", known.join(", ")))
         })
     }
 }
 
 /// Formats a node's name, id, address and zone.
-pub(crate) fn described(node: &NodeStatus) -> String {
+pub(crate) fn describe_node(node: &NodeStatus) -> String {
     let NodeStatus { id, name, address, zone, .. } = node;
     let zone = zone.as_ref().map(|zone| format!(", zone {zone}")).unwrap_or_default();
     format!("{name} (id {id}, {address}{zone})")
@@ -101,8 +101,8 @@ mod tests {
             ("02", Ok(NodeArgument::Id(2))),
             ("kms-3", Ok(NodeArgument::Name("kms-3".to_owned()))),
             ("2a", Ok(NodeArgument::Name("2a".to_owned()))),
-            ("", Err(NotANode::Empty)),
-            ("18446744073709551616", Err(NotANode::TooLarge)),
+            ("", Err(InvalidNodeArgument::Empty)),
+            ("18446744073709551616", Err(InvalidNodeArgument::TooLarge)),
         ] {
             assert_eq!(text.parse::<NodeArgument>(), expected);
         }
@@ -112,7 +112,7 @@ mod tests {
     fn a_node_is_found_by_its_name() {
         let mut cluster = cluster();
         cluster.nodes[0].name = "2".to_owned();
-        let find = |text: &str| text.parse::<NodeArgument>().unwrap().among(&cluster);
+        let find = |text: &str| text.parse::<NodeArgument>().unwrap().resolve_in(&cluster);
         assert_eq!(find("kms-3").unwrap(), 2);
         assert_eq!(find("2").unwrap(), 2, "digits are an id, whatever the nodes are called");
         assert_eq!(find("99").unwrap(), 99, "the cluster answers for ids that it does not have");
@@ -121,8 +121,8 @@ mod tests {
     }
 
     #[test]
-    fn a_question_shows_what_tells_a_node_from_others() {
-        let described = described(&cluster().nodes[1]);
+    fn description_identifies_the_node() {
+        let described = describe_node(&cluster().nodes[1]);
         assert_eq!(described, "kms-3 (id 2, https://kms-3:8443, zone b)");
     }
 }

@@ -10,13 +10,13 @@ use client::Client;
 use crypto::sign::{OPERATORS, OperatorKey, OperatorPublic};
 use model_types::Lineage;
 use serde::{Deserialize, Serialize};
-use trust::{KitStatement, Operators, OperatorsStatement, Statement};
+use trust::{KitStatement, MemberStatement, Operators, OperatorsStatement};
 use wire::{Bytes64, ClusterOperators, RotateOperators};
 
 use crate::display::output::{confirm, facts, notice, print};
 use crate::display::page::Page;
 use crate::kit::{self, operator_key, operator_keys};
-use crate::{Failure, Global, display::target};
+use crate::{CliError, GlobalOptions, display::target};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -78,7 +78,7 @@ pub struct Sign {
 /// `recovery_kits` are there for the operators to read, and are compared with the statement.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct Change {
+struct OperatorChangeFile {
     statement: Bytes64,
     /// The admission statements of the current members, which the new operators endorse.
     members: Vec<Bytes64>,
@@ -86,14 +86,14 @@ struct Change {
     signatures: Vec<Bytes64>,
 }
 
-pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), CliError> {
     match command {
-        Command::Show => global.show(&global.client()?.operators().await?, shown),
+        Command::Show => global.show(&global.client()?.operators().await?, operators_page),
         Command::Public { operator_key } => public(&operator_key),
         Command::Prepare(prepare) => prepare.run(&global.client()?).await,
         Command::Sign(sign) => sign.run(),
         Command::Rotate { change } => {
-            let change = Change::read(&change)?;
+            let change = OperatorChangeFile::read(&change)?;
             change.check()?;
             let signatures: Vec<u8> = change.signatures.into_iter().flat_map(|one| one.0).collect();
             let body =
@@ -105,7 +105,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
     }
 }
 
-fn shown(all: &ClusterOperators) -> Page {
+fn operators_page(all: &ClusterOperators) -> Page {
     let keys: Vec<String> = all.operators.iter().map(|key| hex::encode(&key.0)).collect();
     facts([
         ("changes so far", all.number.to_string()),
@@ -116,9 +116,9 @@ fn shown(all: &ClusterOperators) -> Page {
     ])
 }
 
-fn public(file: &Path) -> Result<(), Failure> {
+fn public(file: &Path) -> Result<(), CliError> {
     if !file.exists() {
-        let key = OperatorKey::generate().map_err(Failure::local)?;
+        let key = OperatorKey::generate().map_err(CliError::local)?;
         kit::write(file, key.to_pem().as_bytes())?;
         notice(format!("created the operator key {}", file.display()));
     }
@@ -127,32 +127,32 @@ fn public(file: &Path) -> Result<(), Failure> {
 }
 
 impl Prepare {
-    async fn run(self, client: &Client) -> Result<(), Failure> {
+    async fn run(self, client: &Client) -> Result<(), CliError> {
         let now = client.operators().await?;
-        let strange = || Failure::local("the server's lineage is not 32 hexadecimal digits");
-        let lineage = Lineage::parse(&now.lineage_id).ok_or_else(strange)?;
-        let key = |bytes: &[u8]| -> Result<[u8; 32], Failure> {
+        let malformed = || CliError::local("the server's lineage is not 32 hexadecimal digits");
+        let lineage = Lineage::parse(&now.lineage_id).ok_or_else(malformed)?;
+        let key = |bytes: &[u8]| -> Result<[u8; 32], CliError> {
             bytes
                 .try_into()
-                .map_err(|_| Failure::local("an operator's public key must be 32 bytes"))
+                .map_err(|_| CliError::local("an operator's public key must be 32 bytes"))
         };
         let before = now.operators.iter().map(|known| key(&known.0)).collect::<Result<_, _>>()?;
         let after = self
             .operators
             .iter()
-            .map(|text| key(&hex::decode(text).map_err(Failure::local)?))
+            .map(|text| key(&hex::decode(text).map_err(CliError::local)?))
             .collect::<Result<_, _>>()?;
         let statement = OperatorsStatement {
             lineage,
             number: now.number + 1,
             before: Operators {
                 keys: before,
-                threshold: u16::try_from(now.threshold).map_err(Failure::local)?,
+                threshold: u16::try_from(now.threshold).map_err(CliError::local)?,
             },
             after: Operators { keys: after, threshold: self.threshold },
-            vouched: vouched(&now.members, &now.recovery_kits),
+            vouched: endorsed_digests(&now.members, &now.recovery_kits),
         };
-        let change = Change {
+        let change = OperatorChangeFile {
             statement: Bytes64(statement.to_bytes()),
             members: now.members,
             recovery_kits: now.recovery_kits,
@@ -164,9 +164,9 @@ impl Prepare {
 }
 
 impl Sign {
-    fn run(self) -> Result<(), Failure> {
+    fn run(self) -> Result<(), CliError> {
         let keys = operator_keys(&self.operator_keys)?;
-        let mut change = Change::read(&self.change)?;
+        let mut change = OperatorChangeFile::read(&self.change)?;
         notice(change.check()?);
         confirm("Are these the right operators and members?", self.yes)?;
         for key in &keys {
@@ -180,35 +180,35 @@ impl Sign {
 }
 
 /// Computes the digests of the member and recovery kit statements that the new operators endorse.
-fn vouched(members: &[Bytes64], kits: &[Bytes64]) -> Vec<[u8; 32]> {
-    let vouch = OperatorsStatement::vouch;
-    let members = members.iter().map(|bytes| vouch(Statement::VOUCHED, &bytes.0));
-    let kits = kits.iter().map(|bytes| vouch(KitStatement::VOUCHED, &bytes.0));
+fn endorsed_digests(members: &[Bytes64], kits: &[Bytes64]) -> Vec<[u8; 32]> {
+    let vouch = OperatorsStatement::endorsement_digest;
+    let members = members.iter().map(|bytes| vouch(MemberStatement::ENDORSEMENT_LABEL, &bytes.0));
+    let kits = kits.iter().map(|bytes| vouch(KitStatement::ENDORSEMENT_LABEL, &bytes.0));
     members.chain(kits).collect()
 }
 
-impl Change {
-    fn read(file: &Path) -> Result<Self, Failure> {
+impl OperatorChangeFile {
+    fn read(file: &Path) -> Result<Self, CliError> {
         let text = kit::read(file)?;
-        serde_json::from_str(&text).map_err(|error| Failure::at(file, error))
+        serde_json::from_str(&text).map_err(|error| CliError::in_file(file, error))
     }
 
-    fn write(&self, file: &Path) -> Result<(), Failure> {
-        let text = serde_json::to_string_pretty(self).map_err(Failure::local)?;
+    fn write(&self, file: &Path) -> Result<(), CliError> {
+        let text = serde_json::to_string_pretty(self).map_err(CliError::local)?;
         target::replace(file, text.as_bytes())
     }
 
     /// Renders the operator change for review. Fails if the statement to be signed differs from the
     /// members and kits shown.
-    fn check(&self) -> Result<String, Failure> {
+    fn check(&self) -> Result<String, CliError> {
         let bytes = &self.statement.0;
-        let read: OperatorsStatement = trust::decode(bytes).map_err(Failure::local)?;
-        let mut listed = vouched(&self.members, &self.recovery_kits);
+        let read: OperatorsStatement = trust::decode(bytes).map_err(CliError::local)?;
+        let mut listed = endorsed_digests(&self.members, &self.recovery_kits);
         let mut signed_for = read.vouched.clone();
         listed.sort_unstable();
         signed_for.sort_unstable();
         if listed != signed_for {
-            return Err(Failure::local(
+            return Err(CliError::local(
                 "the members and recovery kits in this file are not the ones in its statement: do not \
                  sign it",
             ));
@@ -227,8 +227,8 @@ impl Change {
                 lines.join("\n  ")
             )
         };
-        let member = |bytes: &Bytes64| -> Result<String, Failure> {
-            let member: Statement = trust::decode(&bytes.0).map_err(Failure::local)?;
+        let member = |bytes: &Bytes64| -> Result<String, CliError> {
+            let member: MemberStatement = trust::decode(&bytes.0).map_err(CliError::local)?;
             Ok(format!("{} {} {}", member.node, member.name, member.fingerprint()))
         };
         let members = self.members.iter().map(member).collect::<Result<Vec<_>, _>>()?;
@@ -259,7 +259,7 @@ mod tests {
             members: Vec::new(),
             recovery_kits: Vec::new(),
         };
-        let text = shown(&all).to_string();
+        let text = operators_page(&all).to_string();
         let column = |key: &str| text.lines().find_map(|line| line.find(key));
         let (first, second) = (column(&"01".repeat(32)), column(&"02".repeat(32)));
         assert!(first.is_some(), "{text}");

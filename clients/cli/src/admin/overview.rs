@@ -58,7 +58,7 @@ fn summary(cluster: &ClusterStatus) -> Page {
     all.extend(cluster.succession.as_ref().map(|before| ("succession", succession(before))));
     let backups = cluster.backups.as_ref().map(|known| backups(known, cluster));
     all.push(("backup", backups.unwrap_or_else(|| "none is scheduled".to_owned())));
-    all.push(("founded", founded(cluster.installation.as_ref())));
+    all.push(("founded", describe_bootstrap(cluster.installation.as_ref())));
     all.extend(cluster.last_destruction.as_ref().map(|last| {
         ("last destruction", format!("{}, {}", last.at, remains::describe(&last.remains)))
     }));
@@ -107,7 +107,7 @@ fn nodes(nodes: &[NodeStatus]) -> Table {
             ]
         }),
     );
-    table.spare(["HSM", "START", "APPLIED", "DISK", "LAG", "ADDRESS"])
+    table.droppable(["HSM", "START", "APPLIED", "DISK", "LAG", "ADDRESS"])
 }
 
 fn succession(before: &Succession) -> String {
@@ -121,7 +121,7 @@ fn succession(before: &Succession) -> String {
 
 /// Describes how the cluster was bootstrapped, and any steps left for an operator after an
 /// automatic bootstrap.
-fn founded(installation: Option<&Installation>) -> String {
+fn describe_bootstrap(installation: Option<&Installation>) -> String {
     let Some(installation) = installation else { return "by an operator".to_owned() };
     let mut lines = vec![match &installation.grant {
         Some(InstallationGrant { expires_at: Some(at), uses }) => {

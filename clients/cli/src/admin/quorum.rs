@@ -7,23 +7,23 @@ use client::Error;
 use serde::Serialize;
 use wire::{ClusterStatus, Code, NodeId, Role, Time};
 
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 /// The time limit for the diagnostic request. It is short because the failed command has already
 /// waited.
-const PATIENCE: Duration = Duration::from_secs(3);
+const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Eq, PartialEq, Serialize)]
-pub(crate) struct Loss {
+pub(crate) struct QuorumReport {
     /// The voters that do not respond.
-    lost: Vec<Lost>,
+    lost: Vec<UnreachableVoter>,
     /// The number of voters that respond, out of a total of `nodes`.
     answering: usize,
     nodes: usize,
 }
 
 #[derive(Debug, Eq, PartialEq, Serialize)]
-struct Lost {
+struct UnreachableVoter {
     id: NodeId,
     name: String,
     /// The time of the last contact, if the queried node knows it.
@@ -31,12 +31,16 @@ struct Lost {
     since: Option<Time>,
 }
 
-impl Loss {
-    pub(crate) fn of(seen: &ClusterStatus) -> Self {
-        let voters = || seen.nodes.iter().filter(|node| node.role != Some(Role::Learner));
+impl QuorumReport {
+    pub(crate) fn from_status(status: &ClusterStatus) -> Self {
+        let voters = || status.nodes.iter().filter(|node| node.role != Some(Role::Learner));
         let silent = voters().filter(|node| node.phase.is_none());
         let lost: Vec<_> = silent
-            .map(|node| Lost { id: node.id, name: node.name.clone(), since: node.last_contact })
+            .map(|node| UnreachableVoter {
+                id: node.id,
+                name: node.name.clone(),
+                since: node.last_contact,
+            })
             .collect();
         let nodes = voters().count();
         Self { answering: nodes - lost.len(), lost, nodes }
@@ -59,7 +63,7 @@ impl Loss {
 }
 
 /// Summarizes the missing leader or quorum in one line.
-impl fmt::Display for Loss {
+impl fmt::Display for QuorumReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { lost, answering, nodes } = self;
         if *answering >= self.needed() {
@@ -68,7 +72,7 @@ impl fmt::Display for Loss {
                 "no leader: {answering} of {nodes} nodes answer, but elected none yet"
             );
         }
-        let name = |lost: &Lost| match lost.since {
+        let name = |lost: &UnreachableVoter| match lost.since {
             Some(at) => format!("{} (id {}, since {at})", lost.name, lost.id),
             None => format!("{} (id {})", lost.name, lost.id),
         };
@@ -82,18 +86,18 @@ impl fmt::Display for Loss {
 }
 
 /// Adds the list of unreachable voters to a `no_leader` error.
-pub(crate) async fn explain(failure: Failure, global: &Global) -> Failure {
-    let Failure::Client(Error::Problem(mut problem)) = failure else { return failure };
+pub(crate) async fn explain(failure: CliError, global: &GlobalOptions) -> CliError {
+    let CliError::Client(Error::Problem(mut problem)) = failure else { return failure };
     if problem.code == Code::NoLeader
         && let Ok(client) = global.client()
-        && let Ok(seen) = client.with_deadline(PATIENCE).stale_cluster().await
-        && seen.leader.is_none()
+        && let Ok(status) = client.with_deadline(DIAGNOSIS_TIMEOUT).stale_cluster().await
+        && status.leader.is_none()
     {
-        problem.detail = Some(Loss::of(&seen).to_string());
+        problem.detail = Some(QuorumReport::from_status(&status).to_string());
         // Omit the request id: the server's log has nothing to add for this error.
         problem.request_id = None;
     }
-    Failure::Client(Error::Problem(problem))
+    CliError::Client(Error::Problem(problem))
 }
 
 #[cfg(test)]
@@ -103,15 +107,23 @@ mod tests {
 
     #[test]
     fn one_line_says_what_is_lost_and_since_when() {
-        let mut seen = cluster();
-        assert!(Loss::of(&seen).to_string().starts_with("no leader: 3 of 3 nodes answer"));
-        seen.nodes[1].phase = None;
-        assert!(Loss::of(&seen).to_string().starts_with("no leader: 2 of 3 nodes answer"));
-        (seen.nodes[2].phase, seen.nodes[2].last_contact) = (None, None);
-        let learner = wire::NodeStatus { role: Some(Role::Learner), ..seen.nodes[0].clone() };
-        seen.nodes.push(learner);
+        let mut status = cluster();
+        assert!(
+            QuorumReport::from_status(&status)
+                .to_string()
+                .starts_with("no leader: 3 of 3 nodes answer")
+        );
+        status.nodes[1].phase = None;
+        assert!(
+            QuorumReport::from_status(&status)
+                .to_string()
+                .starts_with("no leader: 2 of 3 nodes answer")
+        );
+        (status.nodes[2].phase, status.nodes[2].last_contact) = (None, None);
+        let learner = wire::NodeStatus { role: Some(Role::Learner), ..status.nodes[0].clone() };
+        status.nodes.push(learner);
         assert_eq!(
-            Loss::of(&seen).to_string(),
+            QuorumReport::from_status(&status).to_string(),
             "no quorum: no answer from kms-3 (id 2, since 2026-07-01T00:00:00.000Z), kms-2 (id 3); 1 of \
              3 nodes answer, 2 are needed"
         );

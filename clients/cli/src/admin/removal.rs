@@ -4,8 +4,8 @@ use clap::Args;
 use client::Client;
 use wire::NodeId;
 
-use crate::Failure;
-use crate::admin::node::{NodeArgument, described};
+use crate::CliError;
+use crate::admin::node::{NodeArgument, describe_node};
 use crate::display::output::{confirm, notice};
 
 #[derive(Args, Debug)]
@@ -41,18 +41,18 @@ const SEEN_TOKENS: &str = "if others had access to this node, replace the bearer
                            joined, because it may have seen them: `strongroom token list`";
 
 impl Evict {
-    pub(crate) async fn run(self, client: &Client) -> Result<(), Failure> {
+    pub(crate) async fn run(self, client: &Client) -> Result<(), CliError> {
         let Self { node, hsm_lost, force, yes } = self;
         if !hsm_lost {
             return Remove { node, force, yes }.run(client).await;
         }
-        let Member { id, name, .. } = find(client, &node).await?;
+        let RemovalTarget { id, name, .. } = find(client, &node).await?;
         confirm(
             &format!("Remove {name} and rotate the encryption keys that its HSM could open?"),
             yes,
         )?;
         client.evict_lost(id, force).await?;
-        tell_seen_tokens(client, id).await;
+        warn_about_seen_tokens(client, id).await;
         notice(
             "asymmetric, MAC, imported and deterministic keys are exposed too, but are not rotated: \
              `strongroom status` lists them for their owners",
@@ -63,11 +63,11 @@ impl Evict {
 }
 
 impl Remove {
-    pub(crate) async fn run(self, client: &Client) -> Result<(), Failure> {
-        let Member { id, name, admits } = find(client, &self.node).await?;
+    pub(crate) async fn run(self, client: &Client) -> Result<(), CliError> {
+        let RemovalTarget { id, name, admits } = find(client, &self.node).await?;
         confirm(&format!("Remove {name} permanently?"), self.yes)?;
         client.remove_node(id, self.force).await?;
-        tell_seen_tokens(client, id).await;
+        warn_about_seen_tokens(client, id).await;
         if admits {
             notice(
                 "every new member now needs an approval, so that the removed node cannot return by \
@@ -79,7 +79,7 @@ impl Remove {
     }
 }
 
-struct Member {
+struct RemovalTarget {
     id: NodeId,
     /// A description of the node for prompts and messages.
     name: String,
@@ -87,18 +87,18 @@ struct Member {
     admits: bool,
 }
 
-async fn find(client: &Client, node: &NodeArgument) -> Result<Member, Failure> {
+async fn find(client: &Client, node: &NodeArgument) -> Result<RemovalTarget, CliError> {
     let status = client.cluster().await?;
-    let id = node.among(&status)?;
+    let id = node.resolve_in(&status)?;
     let known = status.nodes.iter().find(|member| member.id == id);
-    let name = known.map_or_else(|| format!("node {id}"), described);
+    let name = known.map_or_else(|| format!("node {id}"), describe_node);
     let admits = status.installation.is_some_and(|installation| installation.grant.is_some());
-    Ok(Member { id, name, admits })
+    Ok(RemovalTarget { id, name, admits })
 }
 
 /// Lists the tokens that the removed node may have seen. Errors are ignored, because the removal
 /// has already succeeded.
-async fn tell_seen_tokens(client: &Client, node: NodeId) {
+async fn warn_about_seen_tokens(client: &Client, node: NodeId) {
     notice(SEEN_TOKENS);
     for token in client.tokens_seen_by(node).await.into_iter().flat_map(|seen| seen.tokens) {
         notice(format!("  used since, by the audit log: {} ({})", token.id, token.name));

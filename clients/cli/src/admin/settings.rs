@@ -8,7 +8,7 @@ use crate::choice::one_of;
 use crate::display::output::{facts, notice, or_dash};
 use crate::display::page::Page;
 use crate::kit::operator_keys;
-use crate::{Failure, Global, consent, input::values};
+use crate::{CliError, GlobalOptions, consent, input::values};
 
 #[derive(Args, Debug)]
 pub struct SetSettings {
@@ -70,14 +70,18 @@ pub struct SetSettings {
     #[arg(long, value_parser = one_of!(Minting))]
     minting: Option<Minting>,
     #[command(flatten)]
-    signers: consent::Signers,
+    signers: consent::SignerOptions,
 }
 
 impl SetSettings {
     /// Changes the settings that are given, and shows all.
-    pub(crate) async fn run(&self, client: &Client, global: &Global) -> Result<(), Failure> {
-        if self.signers.change.is_some() && !self.may_loosen() {
-            return Err(Failure::local(
+    pub(crate) async fn run(
+        &self,
+        client: &Client,
+        global: &GlobalOptions,
+    ) -> Result<(), CliError> {
+        if self.signers.change.is_some() && !self.may_need_signatures() {
+            return Err(CliError::local(
                 "nothing is signed: with `--change`, each operator must repeat the setting and \
                  its value",
             ));
@@ -86,7 +90,7 @@ impl SetSettings {
         if !self.allow_name.is_empty() || !self.forbid_name.is_empty() {
             let mut names = client.settings().await?.certificate_names;
             if let Some(name) = self.forbid_name.iter().find(|name| !names.contains(name)) {
-                return Err(Failure::local(format_args!(
+                return Err(CliError::local(format_args!(
                     "{name} is not among the certificate names"
                 )));
             }
@@ -109,9 +113,11 @@ impl SetSettings {
         Ok(())
     }
 
-    async fn update(&self, client: &Client, patch: SettingsPatch) -> Result<Settings, Failure> {
+    async fn update(&self, client: &Client, patch: SettingsPatch) -> Result<Settings, CliError> {
         match client.update_settings(&patch).await {
-            Err(refusal) if self.may_loosen() && self.signers.may_overcome(&refusal) => {
+            Err(refusal)
+                if self.may_need_signatures() && self.signers.can_retry_signed(&refusal) =>
+            {
                 let keys = operator_keys(&self.signers.operator_keys)?;
                 let signed =
                     consent::sign(client, patch, &keys, self.signers.change.as_deref()).await?;
@@ -124,7 +130,7 @@ impl SetSettings {
         }
     }
 
-    fn may_loosen(&self) -> bool {
+    fn may_need_signatures(&self) -> bool {
         self.min_destruction_after.is_some()
             || self.audit_retention.is_some()
             || self.minting.is_some()

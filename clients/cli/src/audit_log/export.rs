@@ -9,18 +9,18 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args, ValueHint};
 use client::Client;
 use indicatif::ProgressBar;
-use merkle_log::proof::Inclusion;
+use merkle_log::proof::InclusionProof;
 use merkle_log::{Checkpoint, Leaf, Tile};
 use wire::{AuditEntry, AuditStatus, Bytes64};
 
 use super::csv;
-use super::failover::from_any;
-use super::header::{BESIDE_TILES, Header};
-use crate::Failure;
+use super::failover::read_from_any_node;
+use super::header::{ExportHeader, HEADER_FILE_NAME};
+use crate::CliError;
 use crate::display::output::notice;
-use crate::display::target::Target;
+use crate::display::target::OutputTarget;
 
-const TRIES: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("form").required(true)))]
@@ -51,7 +51,7 @@ pub struct Export {
 }
 
 impl Export {
-    pub(super) async fn run(self, client: &Client) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client) -> Result<(), CliError> {
         let header = self.header(client).await?;
         let progress = ProgressBar::new(header.end - header.from);
         if let Some(directory) = &self.tiles {
@@ -70,16 +70,16 @@ impl Export {
         Ok(())
     }
 
-    async fn header(&self, client: &Client) -> Result<Header, Failure> {
-        let strange = || Failure::local("the cluster's checkpoint or proof does not parse");
+    async fn header(&self, client: &Client) -> Result<ExportHeader, CliError> {
+        let malformed = || CliError::local("the cluster's checkpoint or proof does not parse");
         let (checkpoint, log) = signed_log(client).await?;
-        let size = Checkpoint::parse(&checkpoint).ok_or_else(strange)?.size;
+        let size = Checkpoint::parse(&checkpoint).ok_or_else(malformed)?.size;
         let (from, end) = (
             self.from.unwrap_or(log.minimum),
             self.to.map_or(size, |to| to.saturating_add(1).min(size)),
         );
         if !(log.minimum..end).contains(&from) {
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "there is no such range: the log has {size} leaves, kept from {}",
                 log.minimum
             )));
@@ -87,18 +87,19 @@ impl Export {
         if let Some(to) = self.to.filter(|to| *to >= size) {
             notice(format!("warning: the log has no leaf {to} yet"));
         }
-        let proof = from_any(client, async |node| node.audit_proof(from).await).await?;
-        let proof = Inclusion::parse(&proof).ok_or_else(strange)?;
+        let proof = read_from_any_node(client, async |node| node.audit_proof(from).await).await?;
+        let proof = InclusionProof::parse(&proof).ok_or_else(malformed)?;
         let before = Checkpoint::parse(&proof.note)
             .and_then(|its| proof.frontier(its.size))
-            .ok_or_else(strange)?;
+            .ok_or_else(malformed)?;
         let mut before: Vec<_> =
             before.hashes().iter().map(|hash| Bytes64(hash.to_vec())).collect();
         let first =
             if self.tiles.is_some() { start_of_tile(client, from..end).await? } else { from };
         before.truncate(first.count_ones() as usize);
-        let consistency = from_any(client, async |node| node.audit_consistency(end, size).await);
-        Ok(Header {
+        let consistency =
+            read_from_any_node(client, async |node| node.audit_consistency(end, size).await);
+        Ok(ExportHeader {
             origin: log.origin,
             log_key: log.log_key,
             checkpoint,
@@ -113,84 +114,91 @@ impl Export {
     async fn lines(
         &self,
         client: &Client,
-        header: &Header,
+        header: &ExportHeader,
         file: &Path,
         progress: &ProgressBar,
-    ) -> Result<(), Failure> {
-        let (mut target, mut next) = (Target::open(file, 0o600, self.force)?, header.from);
+    ) -> Result<(), CliError> {
+        let (mut target, mut next) = (OutputTarget::open(file, 0o600, self.force)?, header.from);
         let mut text = if self.csv.is_some() { csv::HEADER.to_owned() } else { json(header)? };
         if self.bom {
             text.insert(0, '\u{feff}');
         }
         let mut is_ascii = true;
-        let mut ahead = Ahead::default();
+        let mut ahead = UnknownOutcomeScanner::default();
         while next < header.end {
             let mut entries = page(client, next, header.end).await?;
             for entry in &mut entries {
                 if entry.effective == AuditEntry::UNKNOWN
-                    && !ahead.renounces(client, entry.leaf, header.end).await?
+                    && !ahead.is_marked_unknown(client, entry.leaf, header.end).await?
                 {
                     entry.effective.clone_from(&entry.outcome);
                 }
                 text += &if self.csv.is_some() { csv::row(entry) } else { json(entry)? };
             }
             is_ascii &= text.is_ascii();
-            target.write_all(std::mem::take(&mut text).as_bytes()).map_err(Failure::local)?;
+            target.write_all(std::mem::take(&mut text).as_bytes()).map_err(CliError::local)?;
             next += entries.len() as u64;
             progress.inc(entries.len() as u64);
         }
         if self.csv.is_some() && !self.bom && !is_ascii {
             notice("tip: the file has non-ASCII text, which Excel shows correctly only with --bom");
         }
-        target.finish().map_err(Failure::local)
+        target.finish().map_err(CliError::local)
     }
 }
 
 /// Fetches a cosigned checkpoint and the log's status, retrying if a prune happens in between. The
 /// checkpoint must cover the latest prune record, which tells a verifier where the log starts.
-async fn signed_log(client: &Client) -> Result<(String, AuditStatus), Failure> {
+async fn signed_log(client: &Client) -> Result<(String, AuditStatus), CliError> {
     let mut minimum = client.audit().await?.minimum;
-    for _ in 0..TRIES {
+    for _ in 0..MAX_ATTEMPTS {
         let (checkpoint, log) = (client.cosigned_checkpoint().await?, client.audit().await?);
         if std::mem::replace(&mut minimum, log.minimum) == log.minimum {
             return Ok((checkpoint, log));
         }
     }
-    Err(Failure::local("the log is being pruned: export again"))
+    Err(CliError::local("the log is being pruned: export again"))
 }
 
 /// Scans ahead for a later audit leaf that marks an earlier leaf's outcome as `unknown`. An export
 /// reports `unknown` only if it also contains that later leaf.
 #[derive(Default)]
-struct Ahead {
+struct UnknownOutcomeScanner {
     next: u64,
-    renounced: BTreeSet<u64>,
+    marked_unknown: BTreeSet<u64>,
 }
 
-impl Ahead {
-    async fn renounces(&mut self, client: &Client, leaf: u64, end: u64) -> Result<bool, Failure> {
+impl UnknownOutcomeScanner {
+    async fn is_marked_unknown(
+        &mut self,
+        client: &Client,
+        leaf: u64,
+        end: u64,
+    ) -> Result<bool, CliError> {
         self.next = self.next.max(leaf);
-        while self.next < end && !self.renounced.contains(&leaf) {
+        while self.next < end && !self.marked_unknown.contains(&leaf) {
             for entry in page(client, self.next, end).await? {
-                self.renounced
-                    .extend(Leaf::parse(&entry.bytes.0).map_err(Failure::local)?.renounces());
+                self.marked_unknown.extend(
+                    Leaf::parse(&entry.bytes.0).map_err(CliError::local)?.undelivered_leaves(),
+                );
                 self.next += 1;
             }
         }
-        Ok(self.renounced.remove(&leaf))
+        Ok(self.marked_unknown.remove(&leaf))
     }
 }
 
 /// Fetches a non-empty page of audit entries, starting at leaf `next`.
-async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, Failure> {
+async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, CliError> {
     let query = [
         ("order", Some("oldest".to_owned())),
         ("after_leaf", next.checked_sub(1).map(|leaf| leaf.to_string())),
         ("page_size", Some((end - next).min(wire::PAGE_SIZE_MAX.into()).to_string())),
     ];
-    let entries = from_any(client, async |node| node.audit_entries(&query).await).await?.entries;
+    let entries =
+        read_from_any_node(client, async |node| node.audit_entries(&query).await).await?.entries;
     if entries.first().is_none_or(|first| first.leaf != next) {
-        return Err(Failure::local(format_args!(
+        return Err(CliError::local(format_args!(
             "leaf {next} was pruned during the export: export again"
         )));
     }
@@ -199,10 +207,10 @@ async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, F
 
 /// Rounds the start of `leaves` down to a tile boundary. The server serves a whole tile while it
 /// retains any of its leaves, unless it never had the earlier ones.
-async fn start_of_tile(client: &Client, leaves: std::ops::Range<u64>) -> Result<u64, Failure> {
-    let Some(tile) = Tile::over(None, leaves.clone()).next() else { return Ok(leaves.start) };
+async fn start_of_tile(client: &Client, leaves: std::ops::Range<u64>) -> Result<u64, CliError> {
+    let Some(tile) = Tile::covering(None, leaves.clone()).next() else { return Ok(leaves.start) };
     match fetch(client, tile).await {
-        Err(error) if error.code() == Some(wire::Code::NotFound) => Err(Failure::local(
+        Err(error) if error.code() == Some(wire::Code::NotFound) => Err(CliError::local(
             "this log begins in the middle of a tile, as after a restore without --audit: use --jsonl",
         )),
         served => Ok(served.map(|_| tile.leaves().start)?),
@@ -211,36 +219,36 @@ async fn start_of_tile(client: &Client, leaves: std::ops::Range<u64>) -> Result<
 
 async fn tiles(
     client: &Client,
-    header: &Header,
+    header: &ExportHeader,
     directory: &Path,
     progress: &ProgressBar,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     if fs::read_dir(directory).is_ok_and(|mut names| names.next().is_some()) {
-        return Err(Failure::at(directory, "it is not empty"));
+        return Err(CliError::in_file(directory, "it is not empty"));
     }
     // Make a new directory owner-only, like exported files. An existing directory keeps its mode.
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
-    made.map_err(|error| Failure::at(directory, error))?;
+    made.map_err(|error| CliError::in_file(directory, error))?;
     let write = |name: &str, bytes: &[u8]| {
         let path = directory.join(name);
         let made = path.parent().map_or(Ok(()), fs::create_dir_all);
-        made.and_then(|()| fs::write(&path, bytes)).map_err(|error| Failure::at(&path, error))
+        made.and_then(|()| fs::write(&path, bytes)).map_err(|error| CliError::in_file(&path, error))
     };
     for level in Tile::levels(header.end).map(Some).chain([None]) {
-        for tile in Tile::over(level, header.from..header.end) {
+        for tile in Tile::covering(level, header.from..header.end) {
             write(&format!("tile/{tile}"), &fetch(client, tile).await?)?;
             progress.inc(tile.width / 2);
         }
     }
-    write(BESIDE_TILES, json(header)?.as_bytes())?;
+    write(HEADER_FILE_NAME, json(header)?.as_bytes())?;
     write("checkpoint", header.checkpoint.as_bytes())
 }
 
 async fn fetch(client: &Client, tile: Tile) -> Result<Vec<u8>, client::Error> {
     let path = tile.to_string();
-    from_any(client, async |node| node.audit_tile(&path).await).await
+    read_from_any_node(client, async |node| node.audit_tile(&path).await).await
 }
 
-fn json(value: &impl serde::Serialize) -> Result<String, Failure> {
-    Ok(serde_json::to_string(value).map_err(Failure::local)? + "\n")
+fn json(value: &impl serde::Serialize) -> Result<String, CliError> {
+    Ok(serde_json::to_string(value).map_err(CliError::local)? + "\n")
 }

@@ -6,22 +6,22 @@
 use client::{Client, Error};
 use wire::Code;
 
-const LACKING: &str = "the nodes that were tried may lack these leaves: check `audit status`, and pass the other \
+const MISSING_LEAVES_HINT: &str = "the nodes that were tried may lack these leaves: check `audit status`, and pass the other \
      nodes with --addr";
 
-pub(super) async fn from_any<T>(
+pub(super) async fn read_from_any_node<T>(
     client: &Client,
-    ask: impl AsyncFn(&Client) -> Result<T, Error>,
+    read: impl AsyncFn(&Client) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let (mut answer, mut nodes) = (ask(client).await, 0..client.addresses().len());
+    let (mut answer, mut nodes) = (read(client).await, 0..client.addresses().len());
     while let Err(Error::Problem(problem)) = &mut answer
         && problem.code == Code::Internal
     {
         let Some(node) = nodes.next() else {
-            problem.detail.get_or_insert_with(|| LACKING.into());
+            problem.detail.get_or_insert_with(|| MISSING_LEAVES_HINT.into());
             break;
         };
-        answer = ask(&client.starting_at(node)).await;
+        answer = read(&client.starting_at(node)).await;
     }
     answer
 }

@@ -7,9 +7,9 @@ use client::Client;
 use model_types::{Action, TokenId};
 use wire::ListKeys;
 
-use super::failover::from_any;
-use crate::Failure;
-use crate::access::token::secret::Secret;
+use super::failover::read_from_any_node;
+use crate::CliError;
+use crate::access::token::secret::PastedCredential;
 use crate::display::output::notice;
 
 /// The maximum number of keys fetched to suggest a correction for a mistyped name.
@@ -18,8 +18,8 @@ const EDIT_DISTANCE_MAX: usize = 2;
 
 /// Converts `given` to the principal string used in audit records. Also accepts a bare id, a name,
 /// or a token's secret.
-pub(super) async fn resolve_principal(client: &Client, given: &str) -> Result<String, Failure> {
-    if let Some(secret) = Secret::find(given) {
+pub(super) async fn resolve_principal(client: &Client, given: &str) -> Result<String, CliError> {
+    if let Some(secret) = PastedCredential::find(given) {
         return Ok(format!("token:{}", secret.token_id()?));
     }
     let given = given.trim();
@@ -47,10 +47,10 @@ pub(super) async fn resolve_principal(client: &Client, given: &str) -> Result<St
     choose(given, recorded)
 }
 
-fn choose(given: &str, mut candidates: Vec<String>) -> Result<String, Failure> {
+fn choose(given: &str, mut candidates: Vec<String>) -> Result<String, CliError> {
     if candidates.len() > 1 {
         let all = candidates.join(", ");
-        return Err(Failure::local(format_args!("{given:?} is ambiguous: give one of {all}")));
+        return Err(CliError::local(format_args!("{given:?} is ambiguous: give one of {all}")));
     }
     let found = candidates.pop().inspect(|it| notice(format!("{given} is the principal {it}")));
     Ok(found.unwrap_or_else(|| given.to_owned()))
@@ -101,7 +101,7 @@ async fn has_record(client: &Client, field: &'static str, value: &str) -> bool {
             ("page_size", Some("1".to_owned())),
             ("page_token", page_token),
         ];
-        match from_any(client, async |node| node.audit_entries(&query).await).await {
+        match read_from_any_node(client, async |node| node.audit_entries(&query).await).await {
             Ok(page) if !page.entries.is_empty() => return true,
             Ok(page) if page.next_page_token.is_some() => page_token = page.next_page_token,
             Ok(_) | Err(_) => return false,

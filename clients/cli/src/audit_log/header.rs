@@ -5,10 +5,10 @@ use merkle_log::Hash;
 use serde::{Deserialize, Serialize};
 use wire::{AuditSigners, Bytes64};
 
-pub(super) const BESIDE_TILES: &str = "export.json";
+pub(super) const HEADER_FILE_NAME: &str = "export.json";
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(super) struct Header {
+pub(super) struct ExportHeader {
     pub(super) origin: String,
     pub(super) log_key: String,
     pub(super) checkpoint: String,

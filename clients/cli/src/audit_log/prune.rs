@@ -4,13 +4,13 @@ use clap::Args;
 use client::Client;
 use hex::FromHex;
 use merkle_log::Hash;
-use trust::Loosening;
+use trust::SafeguardOverride;
 use wire::PruneAudit;
 
-use crate::consent::{self, Signers};
+use crate::consent::{self, SignerOptions};
 use crate::display::output::confirm;
 use crate::kit::operator_keys;
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub struct Prune {
@@ -25,11 +25,11 @@ pub struct Prune {
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
-    signers: Signers,
+    signers: SignerOptions,
 }
 
 impl Prune {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { before, archived_sha256: archived, yes, signers } = self;
         confirm(
             &format!("The leaves before {before} will be permanently deleted from every node."),
@@ -41,9 +41,9 @@ impl Prune {
             ..PruneAudit::default()
         };
         let pruned = match client.prune_audit(&prune).await {
-            Err(refusal) if signers.may_overcome(&refusal) => {
+            Err(refusal) if signers.can_retry_signed(&refusal) => {
                 let (allows, keys) = (
-                    vec![Loosening::Prune { before, archived }],
+                    vec![SafeguardOverride::Prune { before, archived }],
                     operator_keys(&signers.operator_keys)?,
                 );
                 let signed =

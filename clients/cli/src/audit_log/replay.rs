@@ -4,32 +4,32 @@ use std::collections::BTreeSet;
 
 use crypto::note::Verifier;
 use merkle_log::proof::is_consistent;
-use merkle_log::{Checkpoint, Frontier, Hash, Leaf, Subtree, Tile, Who};
+use merkle_log::{AuditActor, Checkpoint, Frontier, Hash, Leaf, Subtree, Tile};
 use serde_json::Value;
 use wire::AuditEntry;
 
-use super::header::{Header, hashes};
-use crate::Failure;
+use super::header::{ExportHeader, hashes};
+use crate::CliError;
 
 /// A checkpoint that the auditor saved earlier, which the exported log must extend.
-pub(super) struct Earlier {
+pub(super) struct EarlierCheckpoint {
     checkpoint: Checkpoint,
     note: String,
 }
 
-impl Earlier {
+impl EarlierCheckpoint {
     pub(super) fn parse(note: &str) -> Option<Self> {
         Some(Self { checkpoint: Checkpoint::parse(note)?, note: note.to_owned() })
     }
 }
 
-pub(super) struct Replay {
+pub(super) struct TreeReplay {
     tree: Frontier,
     /// The index after the last leaf, according to the export's header.
     end: u64,
-    earlier: Option<Earlier>,
+    earlier: Option<EarlierCheckpoint>,
     /// The root hash that the rebuilt tree had at the size of the earlier checkpoint.
-    root_then: Option<Hash>,
+    earlier_root: Option<Hash>,
     log_key: Option<Verifier>,
     /// The cluster's member ids, from the most recent audit leaf that lists them.
     pub(super) members: BTreeSet<u64>,
@@ -39,28 +39,31 @@ pub(super) struct Replay {
     /// The leaves whose outcome the export shows as `unknown`. They must match `renounced`, the
     /// leaves that a later leaf marks as unknown.
     pub(super) unknown: BTreeSet<u64>,
-    pub(super) renounced: BTreeSet<u64>,
+    pub(super) marked_unknown: BTreeSet<u64>,
     /// Subtree hashes that the latest leaf completed and that are stored in tiles above level 0.
     pub(super) tiled: Vec<(Subtree, Hash)>,
 }
 
-impl Replay {
-    pub(super) fn begin(header: &Header, earlier: Option<Earlier>) -> Result<Self, Failure> {
+impl TreeReplay {
+    pub(super) fn begin(
+        header: &ExportHeader,
+        earlier: Option<EarlierCheckpoint>,
+    ) -> Result<Self, CliError> {
         let tree = hashes(&header.before).and_then(|hashes| Frontier::new(header.from, hashes));
         let tree = tree
             .filter(|_| header.from < header.end)
-            .ok_or_else(|| Failure::local("the range in the header is malformed"))?;
+            .ok_or_else(|| CliError::local("the range in the header is malformed"))?;
         let (from, end) = (header.from, header.end);
         match earlier.as_ref().map(|it| it.checkpoint.size) {
             Some(size) if size < from => {
-                return Err(Failure::local(format_args!(
+                return Err(CliError::local(format_args!(
                     "leaf {size} is missing: the export begins with leaf {from}, after the given \
                      checkpoint of {size} leaves. Verify an export that covers the gap, and use \
                      its checkpoint"
                 )));
             }
             Some(size) if size > end => {
-                return Err(Failure::local(format_args!(
+                return Err(CliError::local(format_args!(
                     "leaf {end} is missing: the export does not reach the given checkpoint of {size} leaves"
                 )));
             }
@@ -72,61 +75,66 @@ impl Replay {
             tree,
             end,
             earlier,
-            root_then,
+            earlier_root: root_then,
             log_key,
             members,
             minimum,
             unknown,
-            renounced,
+            marked_unknown: renounced,
             tiled,
         })
     }
 
-    pub(super) fn fault(&self, why: impl std::fmt::Display) -> Failure {
-        Failure::local(format_args!("leaf {} {why}", self.tree.size()))
+    pub(super) fn leaf_error(&self, why: impl std::fmt::Display) -> CliError {
+        CliError::local(format_args!("leaf {} {why}", self.tree.size()))
     }
 
-    pub(super) fn line(&mut self, line: &str) -> Result<(), Failure> {
+    pub(super) fn line(&mut self, line: &str) -> Result<(), CliError> {
         self.expect_more()?;
-        let unread = |error: serde_json::Error| self.fault(format_args!("does not parse: {error}"));
-        let (said, fields): (AuditEntry, Value) = (
-            serde_json::from_str(line).map_err(unread)?,
-            serde_json::from_str(line).map_err(unread)?,
+        let parse_error =
+            |error: serde_json::Error| self.leaf_error(format_args!("does not parse: {error}"));
+        let (claimed, fields): (AuditEntry, Value) = (
+            serde_json::from_str(line).map_err(parse_error)?,
+            serde_json::from_str(line).map_err(parse_error)?,
         );
-        if said.leaf != self.tree.size() {
-            return Err(self.fault(format_args!(
+        if claimed.leaf != self.tree.size() {
+            return Err(self.leaf_error(format_args!(
                 "is removed or out of order: found leaf {} instead",
-                said.leaf
+                claimed.leaf
             )));
         }
-        let is_unknown = said.effective == AuditEntry::UNKNOWN;
-        let truth =
-            AuditEntry::of(said.leaf, &said.bytes.0, self.parse(&said.bytes.0)?, is_unknown);
-        let truth = serde_json::to_value(truth).map_err(unread)?;
-        let mut names = [&truth, &fields]
+        let is_unknown = claimed.effective == AuditEntry::UNKNOWN;
+        let expected = AuditEntry::of(
+            claimed.leaf,
+            &claimed.bytes.0,
+            self.parse(&claimed.bytes.0)?,
+            is_unknown,
+        );
+        let expected = serde_json::to_value(expected).map_err(parse_error)?;
+        let mut names = [&expected, &fields]
             .into_iter()
             .filter_map(Value::as_object)
             .flat_map(serde_json::Map::keys);
-        if let Some(name) = names.find(|name| truth.get(name) != fields.get(name)) {
-            return Err(self.fault(format_args!("is altered: `{name}` contradicts its bytes")));
+        if let Some(name) = names.find(|name| expected.get(name) != fields.get(name)) {
+            return Err(self.leaf_error(format_args!("is altered: `{name}` contradicts its bytes")));
         }
-        self.unknown.extend(is_unknown.then_some(said.leaf));
-        self.push(&said.bytes.0)
+        self.unknown.extend(is_unknown.then_some(claimed.leaf));
+        self.push(&claimed.bytes.0)
     }
 
-    pub(super) fn push(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+    pub(super) fn push(&mut self, bytes: &[u8]) -> Result<(), CliError> {
         self.expect_more()?;
         if self.earlier.as_ref().is_some_and(|it| it.checkpoint.size == self.tree.size()) {
-            self.root_then = Some(self.tree.root());
+            self.earlier_root = Some(self.tree.root());
         }
         let leaf = self.parse(bytes)?;
         if let Some(members) = leaf.detail("members") {
             self.members = members.split(',').filter_map(|id| id.parse().ok()).collect();
         }
         self.minimum = self.minimum.max(minimum_after(&leaf).unwrap_or(0));
-        self.renounced.extend(leaf.renounces());
+        self.marked_unknown.extend(leaf.undelivered_leaves());
         self.tiled.clear();
-        self.tree.push_telling(bytes, |subtree, hash| {
+        self.tree.push_with_callback(bytes, |subtree, hash| {
             if subtree.level > 0 && subtree.level.is_multiple_of(Tile::WIDTH.ilog2()) {
                 self.tiled.push((subtree, *hash));
             }
@@ -134,22 +142,26 @@ impl Replay {
         Ok(())
     }
 
-    pub(super) fn finish(&self, header: &Header, checkpoint: &Checkpoint) -> Result<(), Failure> {
+    pub(super) fn finish(
+        &self,
+        header: &ExportHeader,
+        checkpoint: &Checkpoint,
+    ) -> Result<(), CliError> {
         let (from, end) = (header.from, header.end);
         if self.tree.size() < end {
-            return Err(self.fault(format_args!(
+            return Err(self.leaf_error(format_args!(
                 "is missing: the export is truncated, and should end with leaf {}",
                 end - 1
             )));
         }
         let size = checkpoint.size;
         if size < end {
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "leaf {size} was added, or the checkpoint is that of an older export: nothing signs it"
             )));
         }
         if size > end && header.consistency.is_empty() {
-            return Err(self.fault(format_args!(
+            return Err(self.leaf_error(format_args!(
                 "is missing: the export is truncated, or its checkpoint of {size} leaves belongs \
                  to a newer export"
             )));
@@ -157,7 +169,7 @@ impl Replay {
         let fits = hashes(&header.consistency)
             .is_some_and(|proof| is_consistent((end, self.tree.root()), checkpoint.tree(), &proof));
         if !fits {
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "a leaf from {from} to {} is altered: they do not hash to the checkpoint",
                 end - 1
             )));
@@ -167,34 +179,35 @@ impl Replay {
         self.compare_earlier()
     }
 
-    fn expect_more(&self) -> Result<(), Failure> {
+    fn expect_more(&self) -> Result<(), CliError> {
         if self.tree.size() < self.end {
             Ok(())
         } else {
-            Err(self.fault("was added: nothing signs it"))
+            Err(self.leaf_error("was added: nothing signs it"))
         }
     }
 
-    fn parse(&self, bytes: &[u8]) -> Result<Leaf, Failure> {
-        Leaf::parse(bytes).map_err(|why| self.fault(format_args!("cannot be read: {why}")))
+    fn parse(&self, bytes: &[u8]) -> Result<Leaf, CliError> {
+        Leaf::parse(bytes).map_err(|why| self.leaf_error(format_args!("cannot be read: {why}")))
     }
 
-    fn compare_earlier(&self) -> Result<(), Failure> {
-        let root = self.root_then.unwrap_or_else(|| self.tree.root());
-        let differs = |earlier: &&Earlier| earlier.checkpoint.root != root;
-        let Some(Earlier { checkpoint, note }) = self.earlier.as_ref().filter(differs) else {
+    fn compare_earlier(&self) -> Result<(), CliError> {
+        let root = self.earlier_root.unwrap_or_else(|| self.tree.root());
+        let differs = |earlier: &&EarlierCheckpoint| earlier.checkpoint.root != root;
+        let Some(EarlierCheckpoint { checkpoint, note }) = self.earlier.as_ref().filter(differs)
+        else {
             return Ok(());
         };
         // Fail even if the export's log key did not sign the earlier checkpoint: a forger would
         // supply their own key.
-        let doubt = if self.log_key.as_ref().is_some_and(|key| key.has_signed(note)) {
+        let caveat = if self.log_key.as_ref().is_some_and(|key| key.has_signed(note)) {
             ""
         } else {
             ", unless that file is damaged or belongs to another log: the export's log key has \
              not signed it"
         };
-        Err(Failure::local(format_args!(
-            "leaf {} follows another history than the given checkpoint: the log has forked{doubt}",
+        Err(CliError::local(format_args!(
+            "leaf {} follows another history than the given checkpoint: the log has forked{caveat}",
             checkpoint.size
         )))
     }
@@ -208,7 +221,7 @@ fn minimum_after(leaf: &Leaf) -> Option<u64> {
         "succeeded" => "minimum",
         _ => return None,
     };
-    leaf.detail(detail).filter(|_| leaf.who == Who::Cluster)?.parse().ok()
+    leaf.detail(detail).filter(|_| leaf.who == AuditActor::Cluster)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -218,10 +231,10 @@ mod tests {
     #[test]
     fn only_the_cluster_says_where_its_log_begins() {
         for (who, action, detail, minimum) in [
-            (Who::Cluster, "pruned", "before", Some(7)),
-            (Who::Cluster, "succeeded", "minimum", Some(7)),
-            (Who::Cluster, "prune_audit", "before", None),
-            (Who::Token([1; 16]), "pruned", "before", None),
+            (AuditActor::Cluster, "pruned", "before", Some(7)),
+            (AuditActor::Cluster, "succeeded", "minimum", Some(7)),
+            (AuditActor::Cluster, "prune_audit", "before", None),
+            (AuditActor::Token([1; 16]), "pruned", "before", None),
         ] {
             let details = vec![("from".into(), "3".into()), (detail.into(), "7".into())];
             let leaf = Leaf { who, action: action.into(), details, ..Leaf::default() };

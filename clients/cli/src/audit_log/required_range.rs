@@ -7,10 +7,10 @@ use std::ops::Range;
 
 use clap::Args;
 
-use crate::Failure;
+use crate::CliError;
 
 #[derive(Args, Debug)]
-pub(super) struct Extent {
+pub(super) struct RequiredRange {
     /// Require every unpruned leaf that the export's checkpoint covers
     #[arg(long)]
     whole: bool,
@@ -22,15 +22,15 @@ pub(super) struct Extent {
     to: Option<u64>,
 }
 
-impl Extent {
+impl RequiredRange {
     /// Fails if `exported` lacks a required leaf. `kept` is the unpruned range: from the last prune
     /// point recorded in the export to the size of the checkpoint.
-    pub(super) fn check(&self, exported: Range<u64>, kept: Range<u64>) -> Result<(), Failure> {
+    pub(super) fn check(&self, exported: Range<u64>, kept: Range<u64>) -> Result<(), CliError> {
         if !self.whole && self.from.or(self.to).is_none() {
             return Ok(());
         }
         if let Some((from, to)) = self.from.zip(self.to).filter(|(from, to)| from > to) {
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "`--from` {from} must not be after `--to` {to}"
             )));
         }
@@ -40,7 +40,7 @@ impl Extent {
         else {
             return Ok(());
         };
-        Err(Failure::local(format_args!(
+        Err(CliError::local(format_args!(
             "leaf {missing} is missing: the export has only the leaves {start} to {newest} of {size}",
             newest = end - 1,
             size = kept.end,
@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_export_has_the_leaves_that_are_demanded() {
+    fn export_must_contain_the_required_range() {
         for (exported, kept, from, to, missing) in [
             (0..100, 0..100, None, None, None),
             (0..90, 0..100, None, None, Some(90)),
@@ -70,11 +70,12 @@ mod tests {
             (0..100, 0..100, Some(200), None, Some(200)),
         ] {
             let case = format!("{exported:?} of {kept:?}, from {from:?} to {to:?}");
-            let refusal = Extent { whole: true, from, to }.check(exported, kept).err();
+            let refusal = RequiredRange { whole: true, from, to }.check(exported, kept).err();
             let named = refusal.map(|why| why.to_string().split(' ').nth(1).unwrap().parse());
             assert_eq!(named, missing.map(Ok::<u64, _>), "{case}");
         }
-        let reversed = Extent { whole: false, from: Some(20), to: Some(10) }.check(0..90, 0..90);
+        let reversed =
+            RequiredRange { whole: false, from: Some(20), to: Some(10) }.check(0..90, 0..90);
         assert_eq!(reversed.unwrap_err().to_string(), "`--from` 20 must not be after `--to` 10");
     }
 }

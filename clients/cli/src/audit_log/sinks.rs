@@ -13,7 +13,7 @@ use super::filter::{resolve_principal, warn_if_unknown_action};
 use crate::choice::one_of;
 use crate::display::output::{facts, notice, or_dash, rows};
 use crate::display::page::Page;
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -32,14 +32,14 @@ pub enum Command {
         #[arg(long)]
         kind: SinkKind,
         #[command(flatten)]
-        options: Box<Options>,
+        options: Box<SinkArgs>,
     },
     /// Change a sink. Omitted options keep their values
     Update {
         /// The name of the sink
         id: String,
         #[command(flatten)]
-        options: Box<Options>,
+        options: Box<SinkArgs>,
     },
     /// Remove a sink
     Remove {
@@ -49,7 +49,7 @@ pub enum Command {
 }
 
 #[derive(Args, Debug)]
-pub struct Options {
+pub struct SinkArgs {
     /// webhook, otlp: the URL to POST records to
     #[arg(long)]
     url: Option<String>,
@@ -101,14 +101,14 @@ pub struct Options {
 }
 
 impl Command {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         match self {
             Self::List => global.show(&client.sinks().await?, |all| {
                 let row = |it: &Sink| {
                     [
                         it.id.clone(),
                         it.kind.to_string(),
-                        place(it),
+                        destination(it),
                         it.position.to_string(),
                         it.lag.to_string(),
                         or_dash(it.failure.as_ref()),
@@ -147,8 +147,8 @@ impl Command {
     }
 }
 
-impl Options {
-    async fn patch(mut self, client: &Client) -> Result<(UpdateSink, SinkTransport), Failure> {
+impl SinkArgs {
+    async fn patch(mut self, client: &Client) -> Result<(UpdateSink, SinkTransport), CliError> {
         if let Some(list) = self.principal.as_mut().filter(|it| !it.is_empty()) {
             *list = resolve_principals(client, list).await?;
         }
@@ -184,7 +184,7 @@ impl Options {
 
 /// Accepts the same short forms as `audit search`. A list with a subject is not split here, because subjects may
 /// contain commas.
-async fn resolve_principals(client: &Client, list: &str) -> Result<String, Failure> {
+async fn resolve_principals(client: &Client, list: &str) -> Result<String, CliError> {
     let mut resolved = Vec::new();
     for given in list.splitn(if list.contains('/') { 1 } else { usize::MAX }, ',') {
         let is_complete = ["user:", "service:"].iter().any(|kind| given.contains(kind));
@@ -204,16 +204,16 @@ async fn resolve_principals(client: &Client, list: &str) -> Result<String, Failu
     Ok(resolved.join(","))
 }
 
-fn secret(file: &Path) -> Result<SecretText, Failure> {
-    Ok(SecretText::new(files::read_text(file).map_err(Failure::unread)?.trim()))
+fn secret(file: &Path) -> Result<SecretText, CliError> {
+    Ok(SecretText::new(files::read_text(file).map_err(CliError::unreadable)?.trim()))
 }
 
-fn certificates(file: &Path) -> Result<String, Failure> {
-    files::pem::certificates(&files::read(file).map_err(Failure::unread)?)
-        .map_err(|why| Failure::at(file, why))
+fn certificates(file: &Path) -> Result<String, CliError> {
+    files::pem::certificates(&files::read(file).map_err(CliError::unreadable)?)
+        .map_err(|why| CliError::in_file(file, why))
 }
 
-fn place(Sink { options, .. }: &Sink) -> String {
+fn destination(Sink { options, .. }: &Sink) -> String {
     let tls = if options.tls == Some(true) { " (TLS)" } else { "" };
     or_dash(options.url.as_ref().or(options.address.as_ref()).or(options.path.as_ref())) + tls
 }
@@ -223,7 +223,7 @@ fn page(sink: &Sink) -> Page {
     let all = [
         ("id", Some(sink.id.clone())),
         ("kind", Some(sink.kind.to_string())),
-        ("where", Some(place(sink))),
+        ("where", Some(destination(sink))),
         ("framing", sink.transport.framing.value().map(ToString::to_string)),
         ("header", sink.transport.header.over(None)),
         ("trusts", options.ca.as_ref().map(|_| "a CA of its own".to_owned())),

@@ -6,20 +6,24 @@ use std::path::Path;
 
 use merkle_log::{Hash, Subtree, Tile, bundle, leaf_hash, root_over};
 
-use super::header::{Header, hashes};
-use super::replay::Replay;
-use crate::Failure;
+use super::header::{ExportHeader, hashes};
+use super::replay::TreeReplay;
+use crate::CliError;
 
-pub(super) fn check(directory: &Path, header: &Header, replay: &mut Replay) -> Result<(), Failure> {
+pub(super) fn check(
+    directory: &Path,
+    header: &ExportHeader,
+    replay: &mut TreeReplay,
+) -> Result<(), CliError> {
     // Tiles above level 0 still contain hashes that cover pruned leaves, so check those too.
     let before = Subtree::covering(0..header.from).zip(hashes(&header.before).unwrap_or_default());
     for (subtree, hash) in before.filter(|(subtree, _)| subtree.level >= Tile::HEIGHT) {
-        check_above(directory, header.end, subtree, &hash)?;
+        check_upper_tile(directory, header.end, subtree, &hash)?;
     }
-    for tile in Tile::over(None, header.from..header.end) {
+    for tile in Tile::covering(None, header.from..header.end) {
         let read = |tile: Tile| {
             fs::read(directory.join(format!("tile/{tile}")))
-                .map_err(|why| replay.fault(format_args!("is missing: tile/{tile}: {why}")))
+                .map_err(|why| replay.leaf_error(format_args!("is missing: tile/{tile}: {why}")))
         };
         let of_hashes = Tile { level: Some(0), ..tile };
         let (entries, hashes) = (read(tile)?, read(of_hashes)?);
@@ -27,29 +31,34 @@ pub(super) fn check(directory: &Path, header: &Header, replay: &mut Replay) -> R
         for _ in 0..tile.width {
             let leaf = leaves.next().filter(|leaf| hashes.next() == Some(&leaf_hash(leaf)));
             replay.push(leaf.ok_or_else(|| {
-                replay.fault(format_args!(
+                replay.leaf_error(format_args!(
                     "is altered or removed, or its hash in tile/{of_hashes} is"
                 ))
             })?)?;
         }
-        if leaves.next().is_some() || !bundle::is_whole(&entries) {
-            return Err(replay.fault(format_args!("was added to tile/{tile}")));
+        if leaves.next().is_some() || !bundle::is_complete(&entries) {
+            return Err(replay.leaf_error(format_args!("was added to tile/{tile}")));
         }
         if hashes.next().is_some() {
-            return Err(replay.fault(format_args!("was added to tile/{of_hashes}")));
+            return Err(replay.leaf_error(format_args!("was added to tile/{of_hashes}")));
         }
         for (subtree, hash) in std::mem::take(&mut replay.tiled) {
-            check_above(directory, header.end, subtree, &hash)?;
+            check_upper_tile(directory, header.end, subtree, &hash)?;
         }
     }
     Ok(())
 }
 
 /// Checks that the hashes stored for `subtree` in a tile above level 0 combine to `hash`.
-fn check_above(directory: &Path, size: u64, subtree: Subtree, hash: &Hash) -> Result<(), Failure> {
+fn check_upper_tile(
+    directory: &Path,
+    size: u64,
+    subtree: Subtree,
+    hash: &Hash,
+) -> Result<(), CliError> {
     let height = subtree.level % Tile::HEIGHT;
     let leftmost = Subtree { level: subtree.level - height, index: subtree.index << height };
-    let (tile, at) = Tile::with(leftmost, size);
+    let (tile, at) = Tile::containing(leftmost, size);
     let fits = |bytes: Vec<u8>| {
         bytes.len() as u64 == 32 * tile.width
             && bytes.as_chunks().0.get(at..at + (1 << height)).and_then(root_over) == Some(*hash)
@@ -58,7 +67,7 @@ fn check_above(directory: &Path, size: u64, subtree: Subtree, hash: &Hash) -> Re
         return Ok(());
     }
     let first = subtree.leaves().start;
-    Err(Failure::local(format_args!(
+    Err(CliError::local(format_args!(
         "tile/{tile} is missing, or has another hash for the leaves from {first} on"
     )))
 }

@@ -9,14 +9,14 @@ use clap::{Args, ValueHint};
 use crypto::note::Verifier;
 use merkle_log::Checkpoint;
 use serde::Serialize;
-use trust::{Operators, OperatorsLink, Pinned, Signature, Statement};
+use trust::{MemberStatement, Operators, OperatorsLink, Signature, TrustRoot};
 use wire::SignedStatement;
 
-use super::header::{BESIDE_TILES, Header};
-use super::replay::{Earlier, Replay};
-use super::required_range::Extent;
+use super::header::{ExportHeader, HEADER_FILE_NAME};
+use super::replay::{EarlierCheckpoint, TreeReplay};
+use super::required_range::RequiredRange;
 use crate::display::output::{facts, notice};
-use crate::{Failure, Global, admin::operators_pem, progress};
+use crate::{CliError, GlobalOptions, admin::operators_pem, progress};
 
 /// The line length limit, well above the JSON size of the largest audit record.
 const LINE_MAX: u64 = 4 << 20;
@@ -40,11 +40,11 @@ pub struct Verify {
     #[arg(long = "witness", value_name = "VKEY", value_parser = witness)]
     witnesses: Vec<Verifier>,
     #[command(flatten)]
-    extent: Extent,
+    extent: RequiredRange,
 }
 
 #[derive(Serialize)]
-struct Verified {
+struct VerificationReport {
     origin: String,
     from: u64,
     to: u64,
@@ -54,7 +54,7 @@ struct Verified {
     signed_by: Vec<String>,
 }
 
-impl Verified {
+impl VerificationReport {
     fn extent(&self) -> String {
         let Self { from, to, size, minimum, .. } = self;
         if to + 1 < *size || from > minimum {
@@ -68,7 +68,7 @@ impl Verified {
 }
 
 impl Verify {
-    pub(super) fn run(&self, global: &Global) -> Result<(), Failure> {
+    pub(super) fn run(&self, global: &GlobalOptions) -> Result<(), CliError> {
         let operators = self
             .operators
             .as_deref()
@@ -77,7 +77,7 @@ impl Verify {
         let earlier = self
             .checkpoint
             .as_deref()
-            .map(|file| read(file, Earlier::parse, "checkpoint"))
+            .map(|file| read(file, EarlierCheckpoint::parse, "checkpoint"))
             .transpose()?;
         let (header, mut replay) = if self.path.is_dir() {
             tiles(&self.path, earlier)?
@@ -87,17 +87,17 @@ impl Verify {
         let checkpoint =
             Checkpoint::parse(&header.checkpoint).filter(|it| it.origin == header.origin);
         let checkpoint = checkpoint
-            .ok_or_else(|| Failure::local("the export has no checkpoint of its origin"))?;
+            .ok_or_else(|| CliError::local("the export has no checkpoint of its origin"))?;
         // Check the signature first, so that a tampered checkpoint is not reported as tampered
         // leaves.
         let log_key = Verifier::parse(self.log_key.as_ref().unwrap_or(&header.log_key).trim());
         if !log_key
             .ok_or_else(|| {
-                Failure::local("the log key must be an Ed25519 key in the form `name+id+key`")
+                CliError::local("the log key must be an Ed25519 key in the form `name+id+key`")
             })?
             .has_signed(&header.checkpoint)
         {
-            return Err(Failure::local("the log key has not signed the checkpoint"));
+            return Err(CliError::local("the log key has not signed the checkpoint"));
         }
         replay.finish(&header, &checkpoint)?;
         self.extent.check(header.from..header.end, replay.minimum..checkpoint.size)?;
@@ -115,14 +115,14 @@ impl Verify {
         }
         for witness in &self.witnesses {
             if !witness.has_signed(&header.checkpoint) {
-                return Err(Failure::local(format_args!(
+                return Err(CliError::local(format_args!(
                     "the witness {} has not cosigned the checkpoint",
                     witness.name()
                 )));
             }
             signed_by.push(witness.name().to_owned());
         }
-        let verified = Verified {
+        let verified = VerificationReport {
             origin: header.origin,
             from: header.from,
             to: header.end - 1,
@@ -145,17 +145,23 @@ fn witness(vkey: &str) -> Result<Verifier, &'static str> {
         .ok_or("expected `name+id+key` of a cosigner, of type 0x01, 0x04 or 0x06")
 }
 
-fn read<T>(file: &Path, parse: impl FnOnce(&str) -> Option<T>, what: &str) -> Result<T, Failure> {
-    let text = files::read_text(file).map_err(Failure::unread)?.replace("\r\n", "\n");
+fn read<T>(file: &Path, parse: impl FnOnce(&str) -> Option<T>, what: &str) -> Result<T, CliError> {
+    let text = files::read_text(file).map_err(CliError::unreadable)?.replace("\r\n", "\n");
     parse(&format!("{}\n", text.trim()))
-        .ok_or_else(|| Failure::at(file, format_args!("it has no {what}")))
+        .ok_or_else(|| CliError::in_file(file, format_args!("it has no {what}")))
 }
 
-fn lines(path: &Path, earlier: Option<Earlier>) -> Result<(Header, Replay), Failure> {
-    if path.ends_with(BESIDE_TILES) && path.with_file_name("tile").is_dir() {
-        return Err(Failure::at(path, "it is a part of an export of tiles: give the directory"));
+fn lines(
+    path: &Path,
+    earlier: Option<EarlierCheckpoint>,
+) -> Result<(ExportHeader, TreeReplay), CliError> {
+    if path.ends_with(HEADER_FILE_NAME) && path.with_file_name("tile").is_dir() {
+        return Err(CliError::in_file(
+            path,
+            "it is a part of an export of tiles: give the directory",
+        ));
     }
-    let unread = |error| Failure::at(path, error);
+    let unread = |error| CliError::in_file(path, error);
     let file = File::open(path).map_err(unread)?;
     let mut file = BufReader::new(progress(file.metadata().map_err(unread)?.len()).wrap_read(file));
     let mut next = || {
@@ -168,29 +174,36 @@ fn lines(path: &Path, earlier: Option<Earlier>) -> Result<(Header, Replay), Fail
             .map_err(unread)
     };
     let header = serde_json::from_str(next()?.unwrap_or_default().trim_start_matches('\u{feff}'));
-    let header: Header = header
-        .map_err(|_| Failure::at(path, "it does not begin as `audit export --jsonl` writes it"))?;
-    let mut replay = Replay::begin(&header, earlier)?;
+    let header: ExportHeader = header.map_err(|_| {
+        CliError::in_file(path, "it does not begin as `audit export --jsonl` writes it")
+    })?;
+    let mut replay = TreeReplay::begin(&header, earlier)?;
     while let Some(line) = next()? {
         if !line.trim().is_empty() {
             replay.line(&line)?;
         }
     }
-    match replay.renounced.symmetric_difference(&replay.unknown).find(|leaf| **leaf >= header.from)
+    match replay
+        .marked_unknown
+        .symmetric_difference(&replay.unknown)
+        .find(|leaf| **leaf >= header.from)
     {
-        Some(leaf) => Err(Failure::local(format_args!(
+        Some(leaf) => Err(CliError::local(format_args!(
             "leaf {leaf} is altered: `effective` contradicts the later leaves"
         ))),
         None => Ok((header, replay)),
     }
 }
 
-fn tiles(directory: &Path, earlier: Option<Earlier>) -> Result<(Header, Replay), Failure> {
-    let mut header: Header =
-        read(&directory.join(BESIDE_TILES), |text| serde_json::from_str(text).ok(), "header")?;
+fn tiles(
+    directory: &Path,
+    earlier: Option<EarlierCheckpoint>,
+) -> Result<(ExportHeader, TreeReplay), CliError> {
+    let mut header: ExportHeader =
+        read(&directory.join(HEADER_FILE_NAME), |text| serde_json::from_str(text).ok(), "header")?;
     header.checkpoint =
         read(&directory.join("checkpoint"), |text| Some(text.to_owned()), "checkpoint")?;
-    let mut replay = Replay::begin(&header, earlier)?;
+    let mut replay = TreeReplay::begin(&header, earlier)?;
     super::tiles::check(directory, &header, &mut replay)?;
     Ok((header, replay))
 }
@@ -199,10 +212,10 @@ fn tiles(directory: &Path, earlier: Option<Earlier>) -> Result<(Header, Replay),
 /// chained from the operator keys, through their admission statements, to each member's identity
 /// key.
 fn cosigners(
-    header: &Header,
+    header: &ExportHeader,
     operators: &Operators,
     mut members: BTreeSet<u64>,
-) -> Result<Vec<String>, Failure> {
+) -> Result<Vec<String>, CliError> {
     let link = |it: &SignedStatement| OperatorsLink {
         statement: it.statement.0.clone(),
         signatures: signatures(it),
@@ -210,24 +223,27 @@ fn cosigners(
     let links: Vec<_> = header.signers.operators.iter().map(link).collect();
     let mut signed = std::collections::BTreeMap::new();
     for member in &header.signers.members {
-        let said: Statement = trust::decode(&member.statement.0).map_err(Failure::local)?;
+        let statement: MemberStatement =
+            trust::decode(&member.statement.0).map_err(CliError::local)?;
         // The supplied operator set may come from any point in the history of operator changes, so
         // try each.
         let pins = (0..=links.len()).map(|known| {
-            Pinned::latest(said.lineage, operators.clone(), &links[..known]).after(&links).0
+            TrustRoot::latest(statement.lineage, operators.clone(), &links[..known])
+                .follow_links(&links)
+                .0
         });
         let pinned = pins.max_by_key(|pinned| pinned.number).expect("the range is not empty");
-        members.insert(said.node.0);
-        if pinned.verify_member(said.node, &member.statement.0, &signatures(member)).is_ok()
-            && Verifier::of_member(&header.origin, said.node.0, &said.identity)
+        members.insert(statement.node.0);
+        if pinned.verify_member(statement.node, &member.statement.0, &signatures(member)).is_ok()
+            && Verifier::for_member(&header.origin, statement.node.0, &statement.identity)
                 .has_signed(&header.checkpoint)
         {
-            signed.insert(said.identity, said.name);
+            signed.insert(statement.identity, statement.name);
         }
     }
     if signed.len() <= members.len() / 2 {
         let (signed, all) = (signed.len(), members.len());
-        return Err(Failure::local(format_args!(
+        return Err(CliError::local(format_args!(
             "{signed} of {all} members signed the checkpoint and are admitted by these operators: more than half must"
         )));
     }

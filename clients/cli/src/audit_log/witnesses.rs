@@ -6,7 +6,7 @@ use wire::{UpdateWitnesses, Witness, WitnessConfig, Witnesses};
 
 use crate::display::output::{notice, or_dash, rows};
 use crate::display::page::Table;
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -33,7 +33,7 @@ pub enum Command {
 }
 
 impl Command {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let listed = client.witnesses().await?;
         let without = |goes: &dyn Fn(&Witness) -> bool| -> Vec<WitnessConfig> {
             let others = listed.witnesses.iter().filter(|it| !goes(it)).cloned();
@@ -52,7 +52,7 @@ impl Command {
                     .concat()
             }
             Self::Remove { name } if listed.witnesses.iter().all(|it| it.name != name) => {
-                return Err(Failure::local(format_args!("there is no witness {name}")));
+                return Err(CliError::local(format_args!("there is no witness {name}")));
             }
             Self::Remove { name } => {
                 let witnesses = without(&|it| it.name == name);

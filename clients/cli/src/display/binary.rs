@@ -12,11 +12,11 @@ use wire::SecretBase64;
 
 use crate::display::output::{facts, notice};
 use crate::display::page::Page;
-use crate::display::target::Target;
-use crate::{Failure, Format, Global};
+use crate::display::target::OutputTarget;
+use crate::{CliError, Format, GlobalOptions};
 
 #[derive(Args, Debug)]
-pub(crate) struct Out {
+pub(crate) struct OutputOptions {
     /// Write the bytes to this file, and print nothing; `-` for stdout
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     out: Option<PathBuf>,
@@ -27,42 +27,42 @@ pub(crate) struct Out {
 
 /// The destination of a binary result. It is opened before the request, so that a bad path does not
 /// waste a cryptographic operation.
-pub(crate) struct Delivery(Option<Target>);
+pub(crate) struct BinaryOutput(Option<OutputTarget>);
 
-impl Out {
-    pub(crate) fn for_anybody(&self) -> Result<Delivery, Failure> {
+impl OutputOptions {
+    pub(crate) fn open_public(&self) -> Result<BinaryOutput, CliError> {
         self.open(0o666)
     }
 
-    pub(crate) fn for_the_owner(&self) -> Result<Delivery, Failure> {
+    pub(crate) fn open_private(&self) -> Result<BinaryOutput, CliError> {
         self.open(0o600)
     }
 
-    fn open(&self, mode: u32) -> Result<Delivery, Failure> {
+    fn open(&self, mode: u32) -> Result<BinaryOutput, CliError> {
         let target =
-            self.out.as_ref().map(|out| Target::open(out, mode, self.force)).transpose()?;
-        if target.as_ref().is_some_and(Target::is_terminal) {
-            return Err(Failure::local(
+            self.out.as_ref().map(|out| OutputTarget::open(out, mode, self.force)).transpose()?;
+        if target.as_ref().is_some_and(OutputTarget::is_terminal) {
+            return Err(CliError::local(
                 "raw bytes cannot go to a terminal: omit --out to see base64",
             ));
         }
-        Ok(Delivery(target))
+        Ok(BinaryOutput(target))
     }
 }
 
-impl Delivery {
+impl BinaryOutput {
     /// Writes `bytes` if `--out` was given. Otherwise prints the response, using `page` for the
     /// table format.
     pub(crate) fn deliver(
         self,
-        global: &Global,
+        global: &GlobalOptions,
         bytes: &[u8],
         answer: &impl Serialize,
         page: impl Into<Page>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         match self.0 {
             Some(mut target) => {
-                target.write_all(bytes).and_then(|()| target.finish()).map_err(Failure::local)
+                target.write_all(bytes).and_then(|()| target.finish()).map_err(CliError::local)
             }
             None => {
                 if matches!(global.format, Format::Table) && stdout_is_file() {
@@ -78,13 +78,13 @@ impl Delivery {
     /// Like `deliver`, for a secret. The table shows the secret first, labeled `name`.
     pub(crate) fn deliver_secret(
         self,
-        global: &Global,
+        global: &GlobalOptions,
         (name, secret): (&str, Option<&SecretBase64>),
         answer: &impl Serialize,
         rest: Vec<(&str, String)>,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let secret =
-            secret.ok_or_else(|| Failure::local(format_args!("the response has no {name}")))?;
+            secret.ok_or_else(|| CliError::local(format_args!("the response has no {name}")))?;
         let shown = self.0.is_none().then(|| (name, secret.to_base64().to_string()));
         let page = facts(shown.into_iter().chain(rest));
         secret.expose(|bytes| self.deliver(global, bytes, answer, page))
@@ -98,12 +98,12 @@ fn stdout_is_file() -> bool {
 }
 
 /// Appends the key name and version to a list of output fields.
-pub(crate) fn made_by<'a>(
-    told: impl Into<Vec<(&'a str, String)>>,
+pub(crate) fn with_key_version<'a>(
+    fields: impl Into<Vec<(&'a str, String)>>,
     key: &str,
     version: u32,
 ) -> Vec<(&'a str, String)> {
-    let mut told = told.into();
-    told.extend([("key", key.to_owned()), ("version", version.to_string())]);
-    told
+    let mut fields = fields.into();
+    fields.extend([("key", key.to_owned()), ("version", version.to_string())]);
+    fields
 }

@@ -77,17 +77,17 @@ mod tests {
     use clap::Args;
 
     use super::*;
-    use crate::Global;
+    use crate::GlobalOptions;
 
     fn parse(words: &str) -> Result<Format, String> {
-        let program = Global::augment_args(crate::own_commands());
+        let program = GlobalOptions::augment_args(crate::own_commands());
         let words = ["strongroom"].into_iter().chain(words.split(' '));
         let matches = program.try_get_matches_from(words).map_err(|error| error.to_string())?;
         Ok(*matches.get_one("format").expect("it has a default"))
     }
 
     #[test]
-    fn a_format_is_a_word() {
+    fn parses_every_format() {
         for (word, format) in [
             ("table", Format::Table),
             ("wide", Format::Wide),
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_means_a_file_is_told_how_to_write_one() {
+    fn file_name_as_format_gets_a_tip() {
         for (words, tip) in [
             ("encrypt -k a plain -o sealed", "use '--out sealed'"),
             ("encrypt -k a plain -o ./a.json", "use '--out ./a.json'"),

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use crate::display::page::{Page, Room};
+use crate::display::page::{OutputLayout, Page};
 
 /// Warns that benchmark results are misleading if this is a debug build.
 pub fn warn_if_unoptimized() {
@@ -16,6 +16,6 @@ pub fn warn_if_unoptimized() {
 
 /// Prints a message to stderr, ignoring write errors such as a closed pipe.
 pub(crate) fn notice(page: impl Into<Page>) {
-    let text = page.into().in_room(Room::on_stderr());
+    let text = page.into().render(OutputLayout::on_stderr());
     let _ = writeln!(io::stderr(), "{}", text.trim_end());
 }

@@ -8,25 +8,25 @@ use serde::Serialize;
 pub(crate) use crate::display::notice::notice;
 pub use crate::display::page::facts;
 pub(crate) use crate::display::page::rows;
-use crate::display::page::{Page, Room};
-use crate::{Failure, Format, Global, display::printable};
+use crate::display::page::{OutputLayout, Page};
+use crate::{CliError, Format, GlobalOptions, display::printable};
 
-impl Global {
+impl GlobalOptions {
     /// Prints a response as JSON, as YAML, or as the text that `page` renders, depending on `-o`.
     pub fn show<T: Serialize, P: Into<Page>>(
         &self,
         answer: &T,
         page: impl FnOnce(&T) -> P,
-    ) -> Result<(), Failure> {
+    ) -> Result<(), CliError> {
         let page = || -> Page { page(answer).into() };
-        let json = || -> Result<String, Failure> {
-            let document = serde_json::to_string_pretty(answer).map_err(Failure::local)?;
+        let json = || -> Result<String, CliError> {
+            let document = serde_json::to_string_pretty(answer).map_err(CliError::local)?;
             Ok(printable::json(&document).into_owned())
         };
         print(&match self.format {
             Format::Json => json()?,
             Format::Yaml => {
-                let document = serde_saphyr::to_string(answer).map_err(Failure::local)?;
+                let document = serde_saphyr::to_string(answer).map_err(CliError::local)?;
                 match printable::lines(&document) {
                     Cow::Borrowed(_) => document,
                     // The YAML contains characters that are unsafe on a terminal. Print JSON, which
@@ -34,8 +34,8 @@ impl Global {
                     Cow::Owned(_) => json()?,
                 }
             }
-            Format::Table => page().in_room(Room::on_stdout(false)),
-            Format::Wide => page().in_room(Room::on_stdout(true)),
+            Format::Table => page().render(OutputLayout::on_stdout(false)),
+            Format::Wide => page().render(OutputLayout::on_stdout(true)),
             Format::Name => {
                 let page = page();
                 // If there is no name, print the full text. An error would wrongly suggest that the
@@ -47,16 +47,16 @@ impl Global {
 }
 
 /// Prints text to stdout, ending with exactly one newline. Prints nothing if it is empty.
-pub fn print(text: &str) -> Result<(), Failure> {
+pub fn print(text: &str) -> Result<(), CliError> {
     let text = text.trim_end();
     if text.is_empty() { Ok(()) } else { write(format!("{text}\n").as_bytes()) }
 }
 
 /// Writes bytes to stdout. A reader that closes the pipe early (`| head`) is not an error.
-pub(crate) fn write(answer: &[u8]) -> Result<(), Failure> {
+pub(crate) fn write(answer: &[u8]) -> Result<(), CliError> {
     let mut stdout = io::stdout().lock();
     match stdout.write_all(answer).and_then(|()| stdout.flush()) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Failure::local(error)),
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(CliError::local(error)),
         _ => Ok(()),
     }
 }
@@ -73,7 +73,7 @@ pub(crate) fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
 }
 
 /// Formats the first few names followed by "and N more". Returns `None` for an empty list.
-pub(crate) fn some_of(names: &[String]) -> Option<String> {
+pub(crate) fn abbreviated_list(names: &[String]) -> Option<String> {
     const NAMED_MAX: usize = 5;
     let more = names.len().saturating_sub(NAMED_MAX);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
@@ -96,22 +96,22 @@ pub(crate) fn warn_if_compromised(compromised: bool, key: &str) {
 }
 
 /// Asks for confirmation unless `--yes` was given. Fails if there is no terminal to ask on.
-pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
+pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), CliError> {
     if yes { Ok(()) } else { confirm_by(&format!("{question} Type yes"), "yes") }
 }
 
 /// Asks for confirmation on a terminal, and proceeds without asking otherwise.
-pub(crate) fn confirm_on_a_terminal(question: &str, yes: bool) -> Result<(), Failure> {
+pub(crate) fn confirm_on_a_terminal(question: &str, yes: bool) -> Result<(), CliError> {
     confirm(question, yes || !io::stdin().is_terminal())
 }
 
 /// Prompts on the terminal, and fails unless the user types `expected`.
-pub(crate) fn confirm_by(question: &str, expected: &str) -> Result<(), Failure> {
+pub(crate) fn confirm_by(question: &str, expected: &str) -> Result<(), CliError> {
     if !io::stdin().is_terminal() {
-        return Err(Failure::local("stdin is not a terminal: confirm with --yes"));
+        return Err(CliError::local("stdin is not a terminal: confirm with --yes"));
     }
     let _ = write!(io::stderr(), "{}: ", printable::lines(question));
     let mut answer = String::new();
-    io::stdin().lock().read_line(&mut answer).map_err(Failure::local)?;
-    if answer.trim() == expected { Ok(()) } else { Err(Failure::local("not confirmed")) }
+    io::stdin().lock().read_line(&mut answer).map_err(CliError::local)?;
+    if answer.trim() == expected { Ok(()) } else { Err(CliError::local("not confirmed")) }
 }

@@ -8,16 +8,16 @@ mod table;
 
 use std::fmt;
 
-pub(crate) use self::layout::Room;
+pub(crate) use self::layout::OutputLayout;
 pub(crate) use self::table::{Table, rows};
 use crate::display::printable;
 
 /// A command's text output: a sequence of sections separated by blank lines.
 #[derive(Debug, Default)]
-pub struct Page(Vec<Part>);
+pub struct Page(Vec<PageSection>);
 
 #[derive(Debug)]
-struct Part {
+struct PageSection {
     content: Content,
     /// Whether this section is shown only with `-o wide`.
     detail: bool,
@@ -43,7 +43,7 @@ const SECRET: &str = "token";
 
 impl Page {
     fn of(content: Content) -> Self {
-        Self(vec![Part { content, detail: false }])
+        Self(vec![PageSection { content, detail: false }])
     }
 
     /// Appends the sections of `next`.
@@ -56,7 +56,7 @@ impl Page {
     /// Appends sections that are shown only with `-o wide`.
     #[must_use]
     pub(crate) fn and_detail(mut self, next: impl Into<Self>) -> Self {
-        let details = next.into().0.into_iter().map(|part| Part { detail: true, ..part });
+        let details = next.into().0.into_iter().map(|part| PageSection { detail: true, ..part });
         self.0.extend(details);
         self
     }
@@ -76,12 +76,12 @@ impl Page {
         })
     }
 
-    pub(crate) fn in_room(&self, room: Room) -> String {
-        let shown = self.0.iter().filter(|part| room.wide || !part.detail);
-        let text = |part: &Part| match &part.content {
+    pub(crate) fn render(&self, layout: OutputLayout) -> String {
+        let shown = self.0.iter().filter(|part| layout.wide || !part.detail);
+        let text = |part: &PageSection| match &part.content {
             Content::Text(text) => printable::lines(text).into_owned(),
-            Content::Facts(facts) => table::facts(facts, room),
-            Content::Table(table) => table.in_room(room),
+            Content::Facts(facts) => table::facts(facts, layout),
+            Content::Table(table) => table.render(layout),
         };
         let texts: Vec<String> = shown.map(text).filter(|text| !text.is_empty()).collect();
         texts.join("\n\n")
@@ -109,7 +109,7 @@ impl From<Table> for Page {
 /// Renders the page without a width limit, as for a pipe.
 impl fmt::Display for Page {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.in_room(Room::default()))
+        f.write_str(&self.render(OutputLayout::default()))
     }
 }
 
@@ -131,9 +131,9 @@ mod tests {
     }
 
     #[test]
-    fn details_are_for_whoever_asks() {
+    fn details_are_shown_only_in_wide_format() {
         let page = Page::from("head").and_detail("detail");
         assert_eq!(page.to_string(), "head");
-        assert_eq!(page.in_room(Room { wide: true, width: None }), "head\n\ndetail");
+        assert_eq!(page.render(OutputLayout { wide: true, width: None }), "head\n\ndetail");
     }
 }

@@ -4,24 +4,24 @@ use std::borrow::Cow;
 
 /// Escapes control characters, including line breaks.
 pub(crate) fn line(text: &str) -> Cow<'_, str> {
-    escape(text, steers, |character| character.escape_default().to_string())
+    escape(text, is_unsafe, |character| character.escape_default().to_string())
 }
 
 /// Escapes control characters other than line breaks.
 pub(crate) fn lines(text: &str) -> Cow<'_, str> {
-    let steers = |character| character != '\n' && steers(character);
-    escape(text, steers, |character| character.escape_default().to_string())
+    let needs_escape = |character| character != '\n' && is_unsafe(character);
+    escape(text, needs_escape, |character| character.escape_default().to_string())
 }
 
 /// Escapes terminal-unsafe characters that JSON allows unescaped, without changing the document's
 /// meaning.
 pub(crate) fn json(document: &str) -> Cow<'_, str> {
-    let steers = |character| character != '\n' && steers(character);
-    escape(document, steers, |character| format!("\\u{:04x}", u32::from(character)))
+    let needs_escape = |character| character != '\n' && is_unsafe(character);
+    escape(document, needs_escape, |character| format!("\\u{:04x}", u32::from(character)))
 }
 
 /// Returns whether this is a control character or a bidirectional text override.
-fn steers(character: char) -> bool {
+fn is_unsafe(character: char) -> bool {
     let reorders = matches!(
         character,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
@@ -31,13 +31,14 @@ fn steers(character: char) -> bool {
 
 fn escape(
     text: &str,
-    steers: impl Fn(char) -> bool,
+    needs_escape: impl Fn(char) -> bool,
     escaped: impl Fn(char) -> String,
 ) -> Cow<'_, str> {
-    if !text.contains(&steers) {
+    if !text.contains(&needs_escape) {
         return Cow::Borrowed(text);
     }
-    let one = |character| if steers(character) { escaped(character) } else { character.into() };
+    let one =
+        |character| if needs_escape(character) { escaped(character) } else { character.into() };
     Cow::Owned(text.chars().map(one).collect())
 }
 
@@ -46,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_terminal_gets_no_orders_from_text() {
+    fn control_characters_are_escaped() {
         for (text, expected_line, expected_lines) in [
             ("Schlüssel 鍵 🔑", "Schlüssel 鍵 🔑", "Schlüssel 鍵 🔑"),
             ("\u{1b}[2J", "\\u{1b}[2J", "\\u{1b}[2J"),
@@ -64,7 +65,10 @@ mod tests {
         let text = "\u{9b}\u{7f}\u{202e}\u{1b}\n\"é";
         let document = serde_json::to_string_pretty(&[text]).unwrap();
         let printed = json(&document);
-        assert!(!printed.contains(|character| character != '\n' && steers(character)), "{printed}");
+        assert!(
+            !printed.contains(|character| character != '\n' && is_unsafe(character)),
+            "{printed}"
+        );
         let read: Vec<String> = serde_json::from_str(&printed).unwrap();
         assert_eq!(read, [text]);
     }

@@ -3,11 +3,11 @@
 use indicatif::{ProgressBar, ProgressStyle};
 
 /// The minimum transfer size, in bytes, that gets a progress bar.
-const LARGE: u64 = 16 * 1024 * 1024;
+const MIN_BYTES_FOR_BAR: u64 = 16 * 1024 * 1024;
 
 /// A progress bar for a large transfer. It draws on stderr, and only on a terminal.
 pub fn progress(length: u64) -> ProgressBar {
-    if length < LARGE {
+    if length < MIN_BYTES_FOR_BAR {
         return ProgressBar::hidden();
     }
     let style = "{bar:32} {bytes}/{total_bytes} {binary_bytes_per_sec} {eta}";

@@ -28,7 +28,7 @@ mod tests {
 
     #[test]
     fn it_is_gone_only_when_every_node_says_so() {
-        for (kept_by, unknown, in_backup, said) in [
+        for (kept_by, unknown, in_backup, expected) in [
             (
                 vec![1, 2],
                 vec![],
@@ -38,7 +38,7 @@ mod tests {
             (vec![], vec![3], false, "no answer from node 3; in any older backup"),
             (vec![], vec![], false, "gone from all logs and snapshots; in any older backup"),
         ] {
-            assert_eq!(describe(&Remains { kept_by, unknown, in_backup }), said);
+            assert_eq!(describe(&Remains { kept_by, unknown, in_backup }), expected);
         }
     }
 }

@@ -5,7 +5,7 @@ use client::{Error, Place};
 use model_types::Right;
 use wire::Code;
 
-use crate::{Failure, Global, access::jwt};
+use crate::{CliError, GlobalOptions, access::jwt};
 
 pub(crate) const JWT: &str = "a JWT is refused if it has expired or is revoked, if its issuer, audience or key is \
     unknown, if it is older than the issuer's --max-age (1h by default), or has more than 64 groups";
@@ -24,8 +24,8 @@ const PATHS: [(&str, &str); 5] = [
 ];
 
 /// Adds a generic tip to an error that has no command-specific one.
-pub(crate) fn general(failure: Failure, global: &Global) -> Failure {
-    failure.advised(|error| {
+pub(crate) fn general(failure: CliError, global: &GlobalOptions) -> CliError {
+    failure.with_tip(|error| {
         if error.code() == Some(Code::Unauthenticated) {
             return credential(global);
         }
@@ -34,7 +34,7 @@ pub(crate) fn general(failure: Failure, global: &Global) -> Failure {
         path.map(|(_, tip)| (*tip).to_owned()).or_else(|| {
             forbidden(
                 error,
-                Some(&format!("{} (see --namespace)", name(&Place::Namespace, global))),
+                Some(&format!("{} (see --namespace)", describe_scope(&Place::Namespace, global))),
             )
         })
     })
@@ -42,9 +42,14 @@ pub(crate) fn general(failure: Failure, global: &Global) -> Failure {
 
 /// Adds a tip that states which scope the command used. `flags` lists the options that select
 /// another scope.
-pub(crate) fn at(failure: Failure, place: &Place, flags: &str, global: &Global) -> Failure {
-    let place = name(place, global);
-    failure.advised(|error| {
+pub(crate) fn for_scope(
+    failure: CliError,
+    place: &Place,
+    flags: &str,
+    global: &GlobalOptions,
+) -> CliError {
+    let place = describe_scope(place, global);
+    failure.with_tip(|error| {
         if is_absent(error) {
             return Some(format!("it was looked for {place} only: see {flags}"));
         }
@@ -62,11 +67,11 @@ pub(crate) fn is_absent(error: &Error) -> bool {
 /// Returns a tip for a permission error, or `None` for a 403 that explains itself, such as missing
 /// signatures.
 pub(crate) fn forbidden(error: &Error, place: Option<&str>) -> Option<String> {
-    let right = denied(error)?;
-    let place = place.filter(|_| !right.is_of_cluster());
+    let right = missing_right(error)?;
+    let place = place.filter(|_| !right.is_cluster_scoped());
     let place = place.map(|place| format!("it was asked {place}. ")).unwrap_or_default();
-    let is_of_a_key = right.levels() == [model_types::Level::Key];
-    let only = if is_of_a_key && !right.outlasts_policy_only() {
+    let is_of_a_key = right.levels() == [model_types::ScopeLevel::Key];
+    let only = if is_of_a_key && !right.is_exempt_from_policy_only() {
         ", and so does a key that is policy-only"
     } else {
         ""
@@ -79,13 +84,13 @@ pub(crate) fn forbidden(error: &Error, place: Option<&str>) -> Option<String> {
 }
 
 /// Extracts the missing permission from the message of a 403 error.
-fn denied(error: &Error) -> Option<Right> {
+fn missing_right(error: &Error) -> Option<Right> {
     let (right, rest) = detail(error).strip_prefix('`')?.split_once('`')?;
     let is_denied = error.code() == Some(Code::Forbidden) && rest.contains("policy that permits");
     right.parse().ok().filter(|_| is_denied)
 }
 
-fn credential(global: &Global) -> Option<String> {
+fn credential(global: &GlobalOptions) -> Option<String> {
     let causes = match global.token().ok()? {
         Some(token) => jwt::claims(token.trim()).map(|_| JWT),
         None => global.client_cert.as_ref().map(|_| CERTIFICATE),
@@ -93,7 +98,7 @@ fn credential(global: &Global) -> Option<String> {
     causes.map(|causes| format!("{causes}; {CHECK}"))
 }
 
-fn name(place: &Place, global: &Global) -> String {
+fn describe_scope(place: &Place, global: &GlobalOptions) -> String {
     let namespace = global.namespace_name();
     match place {
         Place::Cluster => "at the cluster".to_owned(),
@@ -134,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_place_is_not_a_missing_thing() {
+    fn missing_scope_is_not_a_missing_object() {
         assert!(is_absent(&refusal(Code::NotFound, "the policy p does not exist")));
         assert!(!is_absent(&refusal(Code::NotFound, "the key k does not exist")));
     }

@@ -9,13 +9,13 @@ use crypto::digest::Hasher;
 use indicatif::ProgressBar;
 use wire::{Bytes64, HashAlgorithm, PLAINTEXT_MAX};
 
-use crate::display::target::STANDARD;
-use crate::{Failure, input::source};
+use crate::display::target::STDIO_PATH;
+use crate::{CliError, input::source};
 
 #[derive(Args, Debug)]
-pub(crate) struct Input {
+pub(crate) struct MessageInput {
     /// The file to read, `-` for stdin
-    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     input: PathBuf,
 }
 
@@ -32,24 +32,24 @@ pub(crate) struct Large {
     bar: ProgressBar,
 }
 
-impl Input {
-    pub(crate) fn read(&self) -> Result<Message, Failure> {
+impl MessageInput {
+    pub(crate) fn read(&self) -> Result<Message, CliError> {
         let (mut rest, bar) = source::open(&self.input)?;
         let mut beginning = Vec::new();
         let read = rest.by_ref().take(PLAINTEXT_MAX as u64 + 1).read_to_end(&mut beginning);
-        if read.map_err(|error| source::unread(&self.input, error))? <= PLAINTEXT_MAX {
+        if read.map_err(|error| source::read_error(&self.input, error))? <= PLAINTEXT_MAX {
             return Ok(Message::Whole(beginning.into()));
         }
         Ok(Message::Large(Large { name: self.input.clone(), beginning, rest, bar }))
     }
 
     pub(crate) fn is_stdin(&self) -> bool {
-        self.input.as_os_str() == STANDARD
+        self.input.as_os_str() == STDIO_PATH
     }
 }
 
 impl Large {
-    pub(crate) fn digest(self, algorithm: HashAlgorithm) -> Result<Bytes64, Failure> {
+    pub(crate) fn digest(self, algorithm: HashAlgorithm) -> Result<Bytes64, CliError> {
         let Self { name, beginning: mut buffer, mut rest, bar } = self;
         let mut hasher = Hasher::new(algorithm);
         let mut filled = buffer.len();
@@ -60,7 +60,7 @@ impl Large {
                 Ok(0) => break Ok(()),
                 Ok(filled) => filled,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => 0,
-                Err(error) => break Err(source::unread(&name, error)),
+                Err(error) => break Err(source::read_error(&name, error)),
             };
         };
         bar.finish_and_clear();
@@ -78,7 +78,7 @@ mod tests {
         for length in [0, PLAINTEXT_MAX, PLAINTEXT_MAX + 1, 5 * PLAINTEXT_MAX + 7] {
             let bytes: Vec<u8> = (0..=250).cycle().take(length).collect();
             std::fs::write(&file, &bytes).unwrap();
-            match (Input { input: file.path().into() }).read().unwrap() {
+            match (MessageInput { input: file.path().into() }).read().unwrap() {
                 Message::Whole(whole) => assert!(length <= PLAINTEXT_MAX && whole.0 == bytes),
                 Message::Large(large) => {
                     assert!(length > PLAINTEXT_MAX);

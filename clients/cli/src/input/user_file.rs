@@ -9,14 +9,14 @@ use wire::{Bytes64, KeyFormat, SecretBase64};
 use zeroize::Zeroizing;
 
 use crate::display::output::notice;
-use crate::{Failure, input::source};
+use crate::{CliError, input::source};
 
-const BEGIN: &[u8] = b"-----BEGIN ";
+const PEM_BEGIN: &[u8] = b"-----BEGIN ";
 
 /// The encoding of key material in a file. It is never guessed, because any text is also a valid
 /// HMAC key.
 #[derive(Args, Clone, Copy, Debug)]
-pub(crate) struct Written {
+pub(crate) struct InputEncoding {
     /// Decode the file as hexadecimal
     #[arg(long, conflicts_with = "base64")]
     hex: bool,
@@ -29,16 +29,16 @@ pub(crate) struct Written {
 }
 
 /// Secret bytes from a file.
-pub(crate) struct Material {
+pub(crate) struct InputMaterial {
     pub(crate) bytes: SecretBase64,
     /// The key format, if the file's content identifies it.
     pub(crate) format: Option<KeyFormat>,
 }
 
 #[derive(Debug, thiserror::Error)]
-enum Unfit {
+enum DecodeError {
     #[error(transparent)]
-    Refused(#[from] files::Refused),
+    File(#[from] files::FileErrorKind),
     #[error(transparent)]
     Base64(#[from] wire::NotBase64),
     #[error("it is not an even number of hexadecimal digits")]
@@ -49,18 +49,18 @@ enum Unfit {
     NotPkcs8,
 }
 
-impl Written {
+impl InputEncoding {
     /// Reads key material to wrap. PKCS#8 is not parsed, because the key may use an algorithm that
     /// we do not support.
-    pub(crate) fn read(self, path: &Path) -> Result<Material, Failure> {
-        let material = self.material(read(path)?).map_err(|why| source::unread(path, why))?;
+    pub(crate) fn read(self, path: &Path) -> Result<InputMaterial, CliError> {
+        let material = self.material(read(path)?).map_err(|why| source::read_error(path, why))?;
         material.bytes.expose(|bytes| self.warn_about_text(bytes));
         Ok(material)
     }
 
     /// Reads the file, decoding it only if `--hex`, `--base64` or `--text` was given.
-    pub(crate) fn read_bytes(self, path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
-        self.decode(read(path)?).map_err(|why| source::unread(path, why))
+    pub(crate) fn read_bytes(self, path: &Path) -> Result<Zeroizing<Vec<u8>>, CliError> {
+        self.decode(read(path)?).map_err(|why| source::read_error(path, why))
     }
 
     /// Whether the user has named an encoding.
@@ -81,45 +81,45 @@ impl Written {
         }
     }
 
-    fn material(self, bytes: Zeroizing<Vec<u8>>) -> Result<Material, Unfit> {
+    fn material(self, bytes: Zeroizing<Vec<u8>>) -> Result<InputMaterial, DecodeError> {
         if self.is_explicit() || !is_pem(&as_utf8(&bytes)) {
-            return Ok(Material { bytes: self.decode(bytes)?.into(), format: None });
+            return Ok(InputMaterial { bytes: self.decode(bytes)?.into(), format: None });
         }
         let pem = files::pem::private_key(&bytes)?;
-        let body = pem.strip_prefix("-----BEGIN PRIVATE KEY-----").ok_or(Unfit::NotPkcs8)?;
-        let body = joined(body.split('-').next().unwrap_or_default());
+        let body = pem.strip_prefix("-----BEGIN PRIVATE KEY-----").ok_or(DecodeError::NotPkcs8)?;
+        let body = strip_whitespace(body.split('-').next().unwrap_or_default());
         if body.is_empty() {
-            return Err(files::Refused::Empty.into());
+            return Err(files::FileErrorKind::Empty.into());
         }
-        Ok(Material { bytes: SecretBase64::parse(&body)?, format: Some(KeyFormat::Pkcs8) })
+        Ok(InputMaterial { bytes: SecretBase64::parse(&body)?, format: Some(KeyFormat::Pkcs8) })
     }
 
-    fn decode(self, bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<Vec<u8>>, Unfit> {
+    fn decode(self, bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<Vec<u8>>, DecodeError> {
         if !self.is_explicit() {
             return Ok(bytes);
         }
-        let text = files::decode_text(&bytes).ok_or(files::Refused::NotText)?;
+        let text = files::decode_text(&bytes).ok_or(files::FileErrorKind::NotText)?;
         let bytes = if self.hex {
             // OpenSSL separates bytes with colons, and .NET with hyphens.
-            let mut digits = joined(&text);
+            let mut digits = strip_whitespace(&text);
             digits.retain(|it| !matches!(it, ':' | '-'));
             let digits = digits.strip_prefix("0x").unwrap_or(&digits);
             let mut bytes = Zeroizing::new(vec![0; digits.len() / 2]);
-            hex::decode_to_slice(digits, &mut bytes).map_err(|_| Unfit::Hex)?;
+            hex::decode_to_slice(digits, &mut bytes).map_err(|_| DecodeError::Hex)?;
             bytes
         } else if self.base64 {
-            let digits = joined(&text);
+            let digits = strip_whitespace(&text);
             let engine =
                 if digits.contains(['-', '_']) { URL_SAFE_NO_PAD } else { STANDARD_NO_PAD };
             let mut bytes = Zeroizing::new(Vec::new());
             engine
                 .decode_vec(digits.trim_end_matches('='), &mut bytes)
-                .map_err(|_| Unfit::AnyBase64)?;
+                .map_err(|_| DecodeError::AnyBase64)?;
             bytes
         } else {
             text.trim_end_matches(['\r', '\n']).as_bytes().to_vec().into()
         };
-        if bytes.is_empty() { Err(files::Refused::Empty.into()) } else { Ok(bytes) }
+        if bytes.is_empty() { Err(files::FileErrorKind::Empty.into()) } else { Ok(bytes) }
     }
 }
 
@@ -154,41 +154,41 @@ fn as_utf8(bytes: &[u8]) -> Zeroizing<Vec<u8>> {
 
 /// Reads a non-secret value that is raw, base64, or the field `name` in saved command output.
 /// Detection is safe because cryptographic output is too long to look like text by chance.
-pub(crate) fn bytes(path: &Path, name: &str) -> Result<Bytes64, Failure> {
+pub(crate) fn bytes(path: &Path, name: &str) -> Result<Bytes64, CliError> {
     Ok(decode_bytes(&read(path)?, name))
 }
 
 /// Like [`bytes`], for a file that has been read.
 pub(crate) fn decode_bytes(bytes: &[u8], name: &str) -> Bytes64 {
-    let printed = files::decode_text(bytes).and_then(|text| printed(&text, name));
-    as_meant(printed.as_ref().map_or(bytes, String::as_bytes))
+    let printed = files::decode_text(bytes).and_then(|text| output_field(&text, name));
+    decode_if_base64(printed.as_ref().map_or(bytes, String::as_bytes))
 }
 
 /// Reads a public key in binary, PEM or base64 form.
-pub(crate) fn public_key(path: &Path) -> Result<Bytes64, Failure> {
+pub(crate) fn public_key(path: &Path) -> Result<Bytes64, CliError> {
     let bytes = read(path)?;
     let text = as_utf8(&bytes);
-    let decode = || -> Result<_, Unfit> {
+    let decode = || -> Result<_, DecodeError> {
         if is_pem(&text) {
             return Ok(Bytes64::parse(&files::pem::public_key(&String::from_utf8_lossy(&text))?)?);
         }
         match files::ForeignFormat::detect(&text) {
-            Some(format) => Err(files::Refused::from(format).into()),
-            None => Ok(as_meant(&bytes)),
+            Some(format) => Err(files::FileErrorKind::from(format).into()),
+            None => Ok(decode_if_base64(&bytes)),
         }
     };
-    decode().map_err(|why| source::unread(path, why))
+    decode().map_err(|why| source::read_error(path, why))
 }
 
 /// Reads the field `name` from saved command output, or else the file's whole text with whitespace
 /// removed.
-pub(crate) fn word(path: &Path, name: &str) -> Result<String, Failure> {
-    let text = files::text(read(path)?).map_err(|why| source::unread(path, why))?;
-    Ok(printed(&text, name).unwrap_or_else(|| joined(&text).to_string()))
+pub(crate) fn text_value(path: &Path, name: &str) -> Result<String, CliError> {
+    let text = files::text(read(path)?).map_err(|why| source::read_error(path, why))?;
+    Ok(output_field(&text, name).unwrap_or_else(|| strip_whitespace(&text).to_string()))
 }
 
 /// Extracts the field `name` from a command's table or JSON output.
-fn printed(output: &str, name: &str) -> Option<String> {
+fn output_field(output: &str, name: &str) -> Option<String> {
     if let Ok(answer) = serde_json::from_str::<serde_json::Value>(output) {
         return answer[name].as_str().or(answer.as_str()).map(str::to_owned);
     }
@@ -196,22 +196,26 @@ fn printed(output: &str, name: &str) -> Option<String> {
     value.map(|value| value.trim().to_owned())
 }
 
-pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
-    let bytes = files::read(source::named(path)).map_err(Failure::unread)?;
-    if bytes.is_empty() { Err(source::unread(path, files::Refused::Empty)) } else { Ok(bytes) }
+pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, CliError> {
+    let bytes = files::read(source::resolve_path(path)).map_err(CliError::unreadable)?;
+    if bytes.is_empty() {
+        Err(source::read_error(path, files::FileErrorKind::Empty))
+    } else {
+        Ok(bytes)
+    }
 }
 
-fn as_meant(bytes: &[u8]) -> Bytes64 {
+fn decode_if_base64(bytes: &[u8]) -> Bytes64 {
     let text = files::decode_text(bytes);
-    text.and_then(|text| Bytes64::parse(&joined(&text)).ok())
+    text.and_then(|text| Bytes64::parse(&strip_whitespace(&text)).ok())
         .unwrap_or_else(|| bytes.to_vec().into())
 }
 
 pub(crate) fn is_pem(bytes: &[u8]) -> bool {
-    bytes.windows(BEGIN.len()).any(|window| window == BEGIN)
+    bytes.windows(PEM_BEGIN.len()).any(|window| window == PEM_BEGIN)
 }
 
-fn joined(text: &str) -> Zeroizing<String> {
+fn strip_whitespace(text: &str) -> Zeroizing<String> {
     // Reserve the full size up front: reallocation would leave copies of the secret in memory.
     let mut joined = Zeroizing::new(String::with_capacity(text.len()));
     joined.extend(text.split_whitespace());
@@ -222,11 +226,11 @@ fn joined(text: &str) -> Zeroizing<String> {
 mod tests {
     use super::*;
 
-    const RAW: Written = Written { hex: false, base64: false, text: false };
-    const HEX: Written = Written { hex: true, ..RAW };
-    const BASE64: Written = Written { base64: true, ..RAW };
+    const RAW: InputEncoding = InputEncoding { hex: false, base64: false, text: false };
+    const HEX: InputEncoding = InputEncoding { hex: true, ..RAW };
+    const BASE64: InputEncoding = InputEncoding { base64: true, ..RAW };
 
-    fn decoded(written: Written, file: &str) -> Result<Vec<u8>, Unfit> {
+    fn decoded(written: InputEncoding, file: &str) -> Result<Vec<u8>, DecodeError> {
         Ok(written.material(file.as_bytes().to_vec().into())?.bytes.expose(<[u8]>::to_vec))
     }
 
@@ -235,14 +239,14 @@ mod tests {
         assert_eq!(decoded(RAW, "0102\n").unwrap(), b"0102\n");
         assert_eq!(decoded(HEX, "\u{feff}01 02\r\nfF\r\n").unwrap(), [1, 2, 255]);
         assert_eq!(decoded(BASE64, "AQ\nL/\n").unwrap(), [1, 2, 255]);
-        assert!(matches!(decoded(HEX, "012"), Err(Unfit::Hex)));
-        assert!(matches!(decoded(HEX, "\n"), Err(Unfit::Refused(files::Refused::Empty))));
+        assert!(matches!(decoded(HEX, "012"), Err(DecodeError::Hex)));
+        assert!(matches!(decoded(HEX, "\n"), Err(DecodeError::File(files::FileErrorKind::Empty))));
         assert_eq!(decoded(BASE64, "AQL_AQ").unwrap(), [1, 2, 255, 1]);
         assert_eq!(decoded(HEX, "0x01:02-ff").unwrap(), [1, 2, 255]);
     }
 
     #[test]
-    fn what_an_editor_adds_to_a_secret_is_named_or_removed() {
+    fn editor_artifacts_are_reported_or_stripped() {
         for (file, extra) in [
             ("pé\r\n".as_bytes(), "final line break"),
             ("\u{feff}pé".as_bytes(), "byte-order mark"),
@@ -251,7 +255,7 @@ mod tests {
         ] {
             assert!(text_warning(file).unwrap().contains(extra), "{extra}");
             assert_eq!(*RAW.decode(file.to_vec().into()).unwrap(), file);
-            let text = Written { text: true, ..RAW }.decode(file.to_vec().into());
+            let text = InputEncoding { text: true, ..RAW }.decode(file.to_vec().into());
             assert_eq!(*text.unwrap(), "pé".as_bytes());
         }
         assert!(!text_warning(b"0102").unwrap().contains("including"));
@@ -263,27 +267,27 @@ mod tests {
         let pem =
             |label| format!("mine\r\n-----BEGIN {label}-----\r\nAQL/\r\n-----END {label}-----\r\n");
         assert_eq!(decoded(RAW, &pem("PRIVATE KEY")).unwrap(), [1, 2, 255]);
-        for (label, told) in [
+        for (label, expected) in [
             ("RSA PRIVATE KEY", "openssl pkey"),
             ("ENCRYPTED PRIVATE KEY", "is encrypted"),
             ("PUBLIC KEY", "no private key"),
         ] {
             let refused = decoded(RAW, &pem(label)).unwrap_err().to_string();
-            assert!(refused.contains(told), "{refused}");
+            assert!(refused.contains(expected), "{refused}");
         }
     }
 
     #[test]
-    fn what_a_command_printed_is_read_again() {
+    fn command_output_is_accepted_as_input() {
         for output in ["mac      AQL/\r\nkey      mac\r\n", r#"{"key": "k", "mac": "AQL/"}"#] {
-            assert_eq!(printed(output, "mac").as_deref(), Some("AQL/"), "{output}");
+            assert_eq!(output_field(output, "mac").as_deref(), Some("AQL/"), "{output}");
         }
-        assert_eq!((printed("macAQL/", "mac"), printed("1234", "mac")), (None, None));
+        assert_eq!((output_field("macAQL/", "mac"), output_field("1234", "mac")), (None, None));
     }
 
     #[test]
     fn public_bytes_may_be_in_base64() {
-        assert_eq!(as_meant(b"AQL/\r\n").0, [1, 2, 255]);
-        assert_eq!(as_meant(&[1, 2, 255]).0, [1, 2, 255]);
+        assert_eq!(decode_if_base64(b"AQL/\r\n").0, [1, 2, 255]);
+        assert_eq!(decode_if_base64(&[1, 2, 255]).0, [1, 2, 255]);
     }
 }

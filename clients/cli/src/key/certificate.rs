@@ -6,7 +6,7 @@ use clap::{Args, ValueHint};
 use client::Client;
 use wire::{CsrRequest, SelfSigned, Span};
 
-use crate::{Failure, Global, input::source, input::user_file};
+use crate::{CliError, GlobalOptions, input::source, input::user_file};
 
 #[derive(Args, Debug)]
 pub struct Csr {
@@ -46,7 +46,7 @@ pub struct Certificate {
 }
 
 impl Csr {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { name, subject, san } = self;
         global
             .show(&client.csr(&name, &CsrRequest { subject, san }).await?, |made| made.csr.clone())
@@ -54,7 +54,7 @@ impl Csr {
 }
 
 impl Certificate {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { name, version, store, self_signed, subject, san, is_authority } = self;
         let certificate = if let Some((ttl, subject)) = self_signed.zip(subject) {
             let body = SelfSigned { subject, san, ttl, ca: is_authority };
@@ -63,7 +63,7 @@ impl Certificate {
             // Send only the certificates: the file may also contain a private key.
             let chain = files::pem::certificates(&user_file::read(&file)?);
             client
-                .store_certificate(&name, chain.map_err(|why| source::unread(&file, why))?)
+                .store_certificate(&name, chain.map_err(|why| source::read_error(&file, why))?)
                 .await?
         } else {
             let version = match version {
@@ -73,7 +73,9 @@ impl Certificate {
             let stored =
                 client.certificates(&name).await?.into_iter().find(|it| it.version == version);
             stored.ok_or_else(|| {
-                Failure::Unfit(format!("no certificate is stored with version {version} of {name}"))
+                CliError::Rejected(format!(
+                    "no certificate is stored with version {version} of {name}"
+                ))
             })?
         };
         global.show(&certificate, |it| it.certificate.clone())

@@ -105,11 +105,11 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::typed;
+    use crate::testing::parse_args;
 
     #[test]
     fn only_what_was_typed_is_sent() {
-        let body = |words| json!(typed::<Create>(words).body());
+        let body = |words| json!(parse_args::<Create>(words).body());
         assert_eq!(body("a"), json!({"name": "a"}));
         assert_eq!(
             body(

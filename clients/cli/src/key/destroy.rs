@@ -6,14 +6,14 @@ use clap::Args;
 use client::Client;
 use wire::{Key, ScheduleDestruction, Span, Time};
 
-use super::{Target, show};
+use super::{KeySelector, show};
 use crate::display::output::{confirm, count, notice};
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub struct Destroy {
     #[command(flatten)]
-    target: Target,
+    target: KeySelector,
     /// The waiting period before destruction; default: the cluster's `min_destruction_after`
     #[arg(long, value_name = "DURATION")]
     after: Option<Span>,
@@ -27,8 +27,8 @@ pub struct Destroy {
 }
 
 impl Destroy {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
-        let Self { target: Target { name, version }, after, force, yes } = self;
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
+        let Self { target: KeySelector { name, version }, after, force, yes } = self;
         // Prompt only on a terminal, so that scripts work without `--yes`.
         if !yes && std::io::stdin().is_terminal() {
             let key = client.key(&name).await?;
@@ -42,7 +42,7 @@ impl Destroy {
                         .and_then(|it| it.usage.last_used_at)
                 }
             };
-            confirm(&what_is_lost(&key, version, last_used_at), false)?;
+            confirm(&confirmation_prompt(&key, version, last_used_at), false)?;
         }
         let body = ScheduleDestruction { after, force };
         let (what, last_used_at, destroy_at) = match version {
@@ -73,7 +73,7 @@ impl Destroy {
     }
 }
 
-fn what_is_lost(key: &Key, version: Option<u32>, last_used_at: Option<Time>) -> String {
+fn confirmation_prompt(key: &Key, version: Option<u32>, last_used_at: Option<Time>) -> String {
     // An older cluster reports only the primary version, which there is always the latest.
     let versions = count(key.latest_version.max(key.primary_version), "version");
     let what = match version {

@@ -19,19 +19,19 @@ use wire::{
 use super::show;
 use crate::choice::one_of;
 use crate::display::output::notice;
-use crate::display::target::STANDARD;
-use crate::input::user_file::Written;
-use crate::{Failure, Global, input::source, input::values};
+use crate::display::target::STDIO_PATH;
+use crate::input::user_file::InputEncoding;
+use crate::{CliError, GlobalOptions, input::source, input::values};
 
 #[derive(Args, Debug)]
 pub struct Import {
     /// The name of the key
     name: String,
     /// The key: raw bytes, PEM, DER, a JWK, an OpenSSH key or an age identity; `-` for stdin
-    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     file: PathBuf,
     #[command(flatten)]
-    written: Written,
+    written: InputEncoding,
     /// The algorithm of the key, which is created if it does not exist; default: detected from the
     /// file. `key create --origin external` has more options
     #[arg(long, value_parser = one_of!(Algorithm))]
@@ -49,7 +49,7 @@ pub struct Import {
 }
 
 impl Import {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let bytes = self.written.read_bytes(&self.file)?;
         let material = match client.key(&self.name).await {
             Ok(key) => self.material_for(&key, &bytes)?,
@@ -60,7 +60,7 @@ impl Import {
                 let inferred = self.infer_algorithm(&decoded).filter(|_| !self.new_version);
                 let Some(algorithm) = self.algorithm.or(inferred) else {
                     let tip = "pass --algorithm to create the key";
-                    return Err(Failure::Unfit(format!("{error}\ntip: {tip}")));
+                    return Err(CliError::Rejected(format!("{error}\ntip: {tip}")));
                 };
                 let new_key = self.new_key(algorithm, decoded.usage);
                 // Validate the material before creating the key, because a key name can never be
@@ -78,21 +78,21 @@ impl Import {
         });
         let body = wire::Import {
             import_id: parameters.import_id,
-            sealed: sealed.map_err(Failure::local)?.into(),
+            sealed: sealed.map_err(CliError::local)?.into(),
             material_expires_at: self.material_expires_at,
             new_version: self.new_version,
         };
         show::key(global, &client.import_key(&self.name, &body).await?)
     }
 
-    fn decode(&self, bytes: &[u8], algorithm: Option<Algorithm>) -> Result<DecodedKey, Failure> {
+    fn decode(&self, bytes: &[u8], algorithm: Option<Algorithm>) -> Result<DecodedKey, CliError> {
         // Skip format detection: any bytes can be a symmetric key, even if they look like a key
         // file.
         if self.written.is_explicit() && algorithm.is_some_and(|it| !it.has_public_key()) {
             self.written.warn_about_text(bytes);
             return Ok(DecodedKey::raw(bytes));
         }
-        let detected = detect::decode(bytes).map_err(|why| source::unread(&self.file, why))?;
+        let detected = detect::decode(bytes).map_err(|why| source::read_error(&self.file, why))?;
         Ok(detected.unwrap_or_else(|| {
             self.written.warn_about_text(bytes);
             algorithm
@@ -125,12 +125,12 @@ impl Import {
         }
     }
 
-    fn material_for(&self, key: &Key, bytes: &[u8]) -> Result<SecretBytes, Failure> {
+    fn material_for(&self, key: &Key, bytes: &[u8]) -> Result<SecretBytes, CliError> {
         let Key { name, algorithm, purpose, .. } = key;
         if self.algorithm.is_some_and(|it| *algorithm != it)
             || self.purpose.is_some_and(|it| *purpose != it)
         {
-            return Err(Failure::Unfit(format!(
+            return Err(CliError::Rejected(format!(
                 "{name} exists with the algorithm {algorithm} and the purpose {purpose}"
             )));
         }
@@ -146,7 +146,7 @@ impl Import {
 
     /// Checks that the material fits `algorithm`. The cluster checks too, but its error gives no
     /// details.
-    fn check(&self, algorithm: Algorithm, decoded: DecodedKey) -> Result<SecretBytes, Failure> {
+    fn check(&self, algorithm: Algorithm, decoded: DecodedKey) -> Result<SecretBytes, CliError> {
         let DecodedKey { material, algorithm: stated, usage } = decoded;
         // Compare the key types too: HMAC would accept a private key's bytes, and Ed25519 an AES
         // key's.
@@ -161,7 +161,7 @@ impl Import {
                     expected(algorithm)
                 ),
             };
-            return Err(source::unread(&self.file, why));
+            return Err(source::read_error(&self.file, why));
         }
         if usage == KeyUsage::PssSignatures {
             notice(

@@ -6,14 +6,14 @@ use clap::Args;
 use client::{Client, Error};
 use wire::{CompromiseRequest, Key, Time, Version};
 
-use super::Target;
+use super::KeySelector;
 use crate::display::output::confirm;
-use crate::{Failure, input::values};
+use crate::{CliError, input::values};
 
 #[derive(Args, Debug)]
 pub struct Deactivate {
     #[command(flatten)]
-    target: Target,
+    target: KeySelector,
     /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
@@ -22,7 +22,7 @@ pub struct Deactivate {
 #[derive(Args, Debug)]
 pub struct Compromise {
     #[command(flatten)]
-    target: Target,
+    target: KeySelector,
     /// What happened, in one line
     #[arg(long, value_name = "TEXT")]
     reason: String,
@@ -34,7 +34,7 @@ pub struct Compromise {
     yes: bool,
 }
 
-pub(super) enum Step {
+pub(super) enum StateChange {
     Disable,
     Enable,
     Activate,
@@ -45,22 +45,22 @@ pub(super) enum Step {
 }
 
 impl Deactivate {
-    pub(super) fn confirmed(self) -> Result<(Target, Step), Failure> {
-        confirm_end(&self.target, "deactivated", self.yes)?;
-        Ok((self.target, Step::Deactivate))
+    pub(super) fn confirmed(self) -> Result<(KeySelector, StateChange), CliError> {
+        confirm_irreversible(&self.target, "deactivated", self.yes)?;
+        Ok((self.target, StateChange::Deactivate))
     }
 }
 
 impl Compromise {
-    pub(super) fn confirmed(self) -> Result<(Target, Step), Failure> {
+    pub(super) fn confirmed(self) -> Result<(KeySelector, StateChange), CliError> {
         let Self { target, reason, occurred_at, yes } = self;
-        confirm_end(&target, "compromised", yes)?;
-        Ok((target, Step::Compromise(CompromiseRequest { reason, occurred_at })))
+        confirm_irreversible(&target, "compromised", yes)?;
+        Ok((target, StateChange::Compromise(CompromiseRequest { reason, occurred_at })))
     }
 }
 
 /// Asks for confirmation of an irreversible state change, but only on a terminal.
-fn confirm_end(target: &Target, state: &str, yes: bool) -> Result<(), Failure> {
+fn confirm_irreversible(target: &KeySelector, state: &str, yes: bool) -> Result<(), CliError> {
     let of = target.version.map(|version| format!("version {version} of ")).unwrap_or_default();
     let question = format!(
         "Once {state}, {of}{} never encrypts or signs again, and this is final. Continue?",
@@ -69,8 +69,8 @@ fn confirm_end(target: &Target, state: &str, yes: bool) -> Result<(), Failure> {
     confirm(&question, yes || !std::io::stdin().is_terminal())
 }
 
-impl Step {
-    pub(super) async fn of_key(self, client: &Client, name: &str) -> Result<Key, Error> {
+impl StateChange {
+    pub(super) async fn apply_to_key(self, client: &Client, name: &str) -> Result<Key, Error> {
         match self {
             Self::Disable => client.disable_key(name).await,
             Self::Enable => client.enable_key(name).await,
@@ -82,7 +82,7 @@ impl Step {
         }
     }
 
-    pub(super) async fn of_version(
+    pub(super) async fn apply_to_version(
         self,
         client: &Client,
         name: &str,

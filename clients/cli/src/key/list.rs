@@ -12,7 +12,7 @@ use crate::choice::one_of;
 use crate::display::format::Format;
 use crate::display::output::{notice, or_dash, rows};
 use crate::display::page::Table;
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 const ON_A_TERMINAL: u32 = 200;
 
@@ -39,7 +39,7 @@ pub struct List {
 }
 
 impl List {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { state, algorithm, label, owner, order_by, limit } = self;
         // Accept both `NAME=VALUE`, as in `key create`, and the API's `NAME:VALUE`.
         let label = label.map(|label| match label.split_once('=') {
@@ -47,7 +47,8 @@ impl List {
             _ => label,
         });
         let list = ListKeys { state, algorithm, label, owner, order_by, ..ListKeys::default() };
-        let most = limit.map_or_else(|| unasked(global.format, stdout().is_terminal()), u32::from);
+        let most =
+            limit.map_or_else(|| default_limit(global.format, stdout().is_terminal()), u32::from);
         let found = client.first_keys(&list, most).await?;
         global.show(&found, |found| table(&found.keys, order_by))?;
         if limit.is_none() && found.next_page_token.is_some() {
@@ -59,7 +60,7 @@ impl List {
 
 /// Returns the number of keys to list without `--limit`. Machine-readable formats are never
 /// truncated, because scripts run with `ssh -t` or `docker -t` also have a terminal.
-fn unasked(format: Format, on_a_terminal: bool) -> u32 {
+fn default_limit(format: Format, on_a_terminal: bool) -> u32 {
     let is_table = matches!(format, Format::Table | Format::Wide);
     if is_table && on_a_terminal { ON_A_TERMINAL } else { u32::MAX }
 }
@@ -103,7 +104,7 @@ fn table(keys: &[Key], order: Option<KeyOrder>) -> Table {
     if order != Some(KeyOrder::LastUsed) {
         wide.extend(["USES", "USED"]);
     }
-    table.spare(["ROTATES", "CREATED", "ALGORITHM"]).wide(wide)
+    table.droppable(["ROTATES", "CREATED", "ALGORITHM"]).wide(wide)
 }
 
 #[cfg(test)]
@@ -119,8 +120,8 @@ mod tests {
             (Format::Yaml, u32::MAX),
             (Format::Name, u32::MAX),
         ] {
-            assert_eq!(unasked(format, true), on_a_terminal, "{format:?}");
-            assert_eq!(unasked(format, false), u32::MAX, "{format:?}");
+            assert_eq!(default_limit(format, true), on_a_terminal, "{format:?}");
+            assert_eq!(default_limit(format, false), u32::MAX, "{format:?}");
         }
     }
 }

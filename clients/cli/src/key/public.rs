@@ -3,7 +3,7 @@
 use clap::{Args, ValueEnum};
 use client::Client;
 
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub struct PublicKey {
@@ -25,7 +25,7 @@ enum Form {
 }
 
 impl PublicKey {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         global.show(&client.public_key(&self.name, self.version).await?, |key| match self.form {
             Form::Pem => key.pem.clone(),
             Form::Raw => key.raw.to_string(),

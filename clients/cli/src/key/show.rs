@@ -7,18 +7,18 @@ use wire::{Compromise, Key, KeyState, Rotation, Time, Transition, Version, Versi
 
 use crate::display::output::{facts, or_dash, rows};
 use crate::display::page::{Page, Table};
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
-pub(super) fn key(global: &Global, key: &Key) -> Result<(), Failure> {
+pub(super) fn key(global: &GlobalOptions, key: &Key) -> Result<(), CliError> {
     super::jwks::warn(key);
     global.show(key, page)
 }
 
-pub(super) fn version(global: &Global, version: &Version) -> Result<(), Failure> {
+pub(super) fn version(global: &GlobalOptions, version: &Version) -> Result<(), CliError> {
     global.show(version, |version| versions_table(std::slice::from_ref(version)))
 }
 
-pub(super) fn versions(global: &Global, versions: Vec<Version>) -> Result<(), Failure> {
+pub(super) fn versions(global: &GlobalOptions, versions: Vec<Version>) -> Result<(), CliError> {
     global.show(&Versions { versions, next_page_token: None }, |all| versions_table(&all.versions))
 }
 
@@ -42,7 +42,7 @@ fn page(key: &Key) -> Page {
         ("rotation", or_dash(key.rotation.map(rotation))),
         ("deletion protection", key.deletion_protection.to_string()),
         (
-            ending(key.destroy_at.is_some(), "destroyed at", "destroys at"),
+            destruction_label(key.destroy_at.is_some(), "destroyed at", "destroys at"),
             or_dash(key.destroy_at.or(destroyed_at(key))),
         ),
         ("exportable", key.exportable.to_string()),
@@ -116,7 +116,7 @@ fn transitions(transitions: &[Transition]) -> Table {
 fn versions_table(versions: &[Version]) -> Table {
     let is_ahead = versions.iter().any(|version| version.destroy_at.is_some())
         && versions.iter().all(|version| version.destroyed_at.is_none());
-    let destroyed = ending(is_ahead, "DESTROYED", "DESTROYS AT");
+    let destroyed = destruction_label(is_ahead, "DESTROYED", "DESTROYS AT");
     let table = rows(
         [
             "VERSION",
@@ -145,12 +145,12 @@ fn versions_table(versions: &[Version]) -> Table {
             ]
         }),
     );
-    table.spare(["EXPOSED", "USES", "USED"]).wide(["BYTES", "EXPIRES", "COMPROMISED"])
+    table.droppable(["EXPOSED", "USES", "USED"]).wide(["BYTES", "EXPIRES", "COMPROMISED"])
 }
 
 /// Chooses the label for a destruction time. The future tense appears only on a terminal, because
 /// scripts expect a fixed label.
-fn ending(is_ahead: bool, always: &'static str, ahead: &'static str) -> &'static str {
+fn destruction_label(is_ahead: bool, always: &'static str, ahead: &'static str) -> &'static str {
     if is_ahead && std::io::stdout().is_terminal() { ahead } else { always }
 }
 
@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_key_has_besides_follows_its_revision() {
+    fn optional_fields_follow_the_revision() {
         let at = "2026-07-01T00:00:00.000Z";
         let mut key = json!({
             "name": "a", "id": "00", "algorithm": "aes-256-gcm", "purpose": "encrypt_decrypt",

@@ -4,7 +4,7 @@ use clap::Args;
 
 /// A key, or one of its versions.
 #[derive(Args, Debug)]
-pub struct Target {
+pub struct KeySelector {
     /// The name of the key
     pub(super) name: String,
     /// Apply only to this version of the key

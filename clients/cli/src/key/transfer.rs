@@ -13,10 +13,10 @@ use wire::{
 
 use super::show;
 use crate::choice::one_of;
-use crate::display::binary::{Out, made_by};
+use crate::display::binary::{OutputOptions, with_key_version};
 use crate::display::output::{facts, warn_if_compromised};
-use crate::display::target::STANDARD;
-use crate::{Failure, Global, input::source, input::user_file};
+use crate::display::target::STDIO_PATH;
+use crate::{CliError, GlobalOptions, input::source, input::user_file};
 
 #[derive(Args, Debug)]
 pub struct Export {
@@ -36,7 +36,7 @@ pub struct Export {
     #[arg(long)]
     accept_compromised: bool,
     #[command(flatten)]
-    out: Out,
+    out: OutputOptions,
 }
 
 #[derive(Args, Debug)]
@@ -48,13 +48,13 @@ pub struct Backup {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     recipient: Option<PathBuf>,
     #[command(flatten)]
-    out: Out,
+    out: OutputOptions,
 }
 
 #[derive(Args, Debug)]
 pub struct Restore {
     /// The file with the backup: its bytes, or base64; `-` for stdin
-    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     file: PathBuf,
     /// The name of the key; default: the one in the backup
     #[arg(long)]
@@ -63,23 +63,23 @@ pub struct Restore {
 
 /// The export response plus the HPKE `info` value, which the recipient needs for decryption.
 #[derive(Serialize)]
-struct Sealed<'a> {
+struct SealedExport<'a> {
     #[serde(flatten)]
     answer: &'a KeyMaterial,
     info: Bytes64,
 }
 
 impl Export {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { name, version, form, recipient: file, accept_compromised, out } = self;
         let recipient = file.as_deref().map(recipient).transpose()?;
-        let delivery = out.for_the_owner()?;
+        let delivery = out.open_private()?;
         let body = ExportRequest { recipient, version, format: form, accept_compromised };
         let Answered { value: answer, head } = client.export_key(&name, &body).await?;
         let KeyMaterial { key_material, sealed, key, version, compromised } = &answer;
         warn_if_compromised(*compromised, key);
         let Some(sealed) = sealed else {
-            let rest = made_by([], key, *version);
+            let rest = with_key_version([], key, *version);
             return delivery.deliver_secret(
                 global,
                 ("key material", key_material.as_ref()),
@@ -88,11 +88,11 @@ impl Export {
             );
         };
         let request_id =
-            head.request_id.ok_or_else(|| Failure::local("the response has no request id"))?;
+            head.request_id.ok_or_else(|| CliError::local("the response has no request id"))?;
         let info =
             model_types::sealing_info(&request_id, key, *version, &crypto::sha256(b"")).into();
-        global.show(&Sealed { answer: &answer, info }, |it| {
-            facts(made_by(
+        global.show(&SealedExport { answer: &answer, info }, |it| {
+            facts(with_key_version(
                 [("sealed", sealed.to_string()), ("info", it.info.to_string())],
                 key,
                 *version,
@@ -102,9 +102,9 @@ impl Export {
 }
 
 impl Backup {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let recipient = self.recipient.as_deref().map(recipient).transpose()?;
-        let delivery = self.out.for_the_owner()?;
+        let delivery = self.out.open_private()?;
         let made = client.backup_key(&self.name, &KeyBackupRequest { recipient }).await?;
         // Print only the base64, so that `key restore` can read the output.
         delivery.deliver(global, &made.backup.0, &made, made.backup.to_string())
@@ -112,14 +112,14 @@ impl Backup {
 }
 
 impl Restore {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let backup = user_file::bytes(&self.file, "backup")?;
         if backup.0.len() > KEY_BACKUP_MAX {
             let got = backup.0.len();
             let why = format_args!(
                 "it has {got} bytes, and the backup of a key has at most {KEY_BACKUP_MAX}"
             );
-            return Err(source::unread(&self.file, why));
+            return Err(source::read_error(&self.file, why));
         }
         show::key(global, &client.restore_key(&RestoreKey { backup, name: self.name }).await?)
     }
@@ -127,7 +127,7 @@ impl Restore {
 
 /// Reads a recipient's public key in the raw form that the API expects, unpacking a
 /// `SubjectPublicKeyInfo` if needed.
-fn recipient(file: &Path) -> Result<Bytes64, Failure> {
+fn recipient(file: &Path) -> Result<Bytes64, CliError> {
     let given = user_file::public_key(file)?;
     let unpacked =
         Algorithm::ALL.iter().find_map(|it| Some((*it, PublicKey::from_spki(*it, &given.0)?)));
@@ -139,7 +139,7 @@ fn recipient(file: &Path) -> Result<Bytes64, Failure> {
             Ok(raw.to_vec().into())
         }
         Some(_) | None => {
-            Err(source::unread(file, "it must contain an X25519, ML-KEM or X-Wing public key"))
+            Err(source::read_error(file, "it must contain an X25519, ML-KEM or X-Wing public key"))
         }
     }
 }
@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_recipient_is_a_key_that_can_open() {
+    fn recipient_must_be_an_encryption_key() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let read = |text: String| {
             std::fs::write(&file, text).unwrap();

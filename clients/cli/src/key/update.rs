@@ -8,7 +8,7 @@ use wire::{LimitsPatch, Patch, RotationPatch, Span, Time, UpdateKey};
 
 use super::show;
 use crate::display::output::notice;
-use crate::{Failure, Global, input::values};
+use crate::{CliError, GlobalOptions, input::values};
 
 #[derive(Args, Debug)]
 pub struct Update {
@@ -78,7 +78,7 @@ pub struct Update {
 }
 
 impl Update {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let careful = match &self.if_match {
             Some(etag) => client.with_header("If-Match", etag)?,
             None => client.clone(),
@@ -146,7 +146,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::testing::typed;
+    use crate::testing::parse_args;
 
     #[test]
     fn a_patch_names_only_what_was_typed() {
@@ -165,7 +165,7 @@ mod tests {
                 json!({"expires_at": null, "decrypt_from": 2}),
             ),
         ] {
-            assert_eq!(json!(typed::<Update>(words).patch()), patch, "{words}");
+            assert_eq!(json!(parse_args::<Update>(words).patch()), patch, "{words}");
         }
     }
 }

@@ -12,7 +12,7 @@ use wire::KekState;
 
 use super::shares::{combine, hex_id};
 use crate::display::output::facts;
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub struct Drill {
@@ -28,15 +28,19 @@ pub struct Drill {
 }
 
 #[derive(Serialize)]
-struct Drilled {
+struct DrillReport {
     kit: String,
     name: String,
     epochs: Vec<u32>,
 }
 
 impl Drill {
-    pub(super) async fn run(&self, client: &Client, global: &Global) -> Result<(), Failure> {
-        global.show(&self.test(client).await?, |Drilled { kit, name, epochs }| {
+    pub(super) async fn run(
+        &self,
+        client: &Client,
+        global: &GlobalOptions,
+    ) -> Result<(), CliError> {
+        global.show(&self.test(client).await?, |DrillReport { kit, name, epochs }| {
             facts([
                 ("kit", format!("{kit} {name}")),
                 ("opens", format!("the KEK of each epoch in use: {epochs:?}")),
@@ -46,25 +50,26 @@ impl Drill {
 
     /// Decrypts each KEK in use with the kit, and checks it against its stored check value
     /// (canary).
-    async fn test(&self, client: &Client) -> Result<Drilled, Failure> {
+    async fn test(&self, client: &Client) -> Result<DrillReport, CliError> {
         let kit = combine(&self.shares)?;
         let id = hex_id(&kit);
         let kits = client.recovery_kits().await?;
         let shown = kits.into_iter().find(|shown| shown.id == id).ok_or_else(|| {
-            Failure::local(format_args!(
+            CliError::local(format_args!(
                 "the recovery kit {id} is not registered with this cluster"
             ))
         })?;
         if !shown.escrow.iter().any(|escrow| escrow.state == KekState::Active) {
-            return Err(Failure::local("the active epoch is not wrapped to this kit"));
+            return Err(CliError::local("the active epoch is not wrapped to this kit"));
         }
         for escrow in &shown.escrow {
             let mut kek = [0; 16];
-            hex::decode_to_slice(&escrow.kek_id, &mut kek).map_err(Failure::local)?;
-            kit.check(&escrow.share.0, &kek, &escrow.canary.0)
-                .map_err(|error| Failure::local(format_args!("epoch {}: {error}", escrow.epoch)))?;
+            hex::decode_to_slice(&escrow.kek_id, &mut kek).map_err(CliError::local)?;
+            kit.check(&escrow.share.0, &kek, &escrow.canary.0).map_err(|error| {
+                CliError::local(format_args!("epoch {}: {error}", escrow.epoch))
+            })?;
         }
         let epochs = shown.escrow.iter().map(|escrow| escrow.epoch).collect();
-        Ok(Drilled { kit: id, name: shown.name, epochs })
+        Ok(DrillReport { kit: id, name: shown.name, epochs })
     }
 }

@@ -7,14 +7,14 @@ use clap::{Args, ValueHint};
 use wire::{Algorithm, DataKeyPairRequest, SharedSecret};
 
 use crate::choice::one_of;
-use crate::display::binary::{Delivery, Out, made_by};
+use crate::display::binary::{BinaryOutput, OutputOptions, with_key_version};
 use crate::display::output::{facts, warn_if_compromised};
-use crate::display::target::STANDARD;
-use crate::{Failure, Global, input::user_file};
+use crate::display::target::STDIO_PATH;
+use crate::{CliError, GlobalOptions, input::user_file};
 
 /// Options that select a key version and the destination of the resulting secret.
 #[derive(Args, Debug)]
-struct Maker {
+struct SecretOptions {
     /// The name of the key
     #[arg(long, short)]
     key: String,
@@ -22,15 +22,15 @@ struct Maker {
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
     #[command(flatten)]
-    out: Out,
+    out: OutputOptions,
 }
 
 #[derive(Args, Debug)]
 pub struct Agree {
     #[command(flatten)]
-    maker: Maker,
+    maker: SecretOptions,
     /// A file with the public key of the other party: PEM, DER, raw or base64; `-` for stdin
-    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     public_key: PathBuf,
 }
 
@@ -44,9 +44,9 @@ pub struct Encapsulate {
 #[derive(Args, Debug)]
 pub struct Decapsulate {
     #[command(flatten)]
-    maker: Maker,
+    maker: SecretOptions,
     /// A file with the ciphertext: its bytes, or base64; `-` for stdin
-    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     ciphertext: PathBuf,
     /// Proceed even if the key or the version is compromised
     #[arg(long)]
@@ -56,7 +56,7 @@ pub struct Decapsulate {
 #[derive(Args, Debug)]
 pub struct Derive {
     #[command(flatten)]
-    maker: Maker,
+    maker: SecretOptions,
     /// The purpose of the derived key; the same version and context always produce the same key
     #[arg(long, value_name = "TEXT")]
     context: String,
@@ -81,43 +81,52 @@ pub struct DataKeyPair {
     wrapped_only: bool,
 }
 
-pub(crate) async fn agree(agree: Agree, global: &Global) -> Result<(), Failure> {
-    let Agree { maker: Maker { key, version, out }, public_key } = agree;
+pub(crate) async fn agree(agree: Agree, global: &GlobalOptions) -> Result<(), CliError> {
+    let Agree { maker: SecretOptions { key, version, out }, public_key } = agree;
     let public_key = user_file::public_key(&public_key)?.to_string();
-    let (client, delivery) = (global.client()?, out.for_the_owner()?);
-    let made = client.agree(&key, &wire::Agree { public_key, version, recipient: None }).await?;
-    deliver(delivery, global, &made.value)
+    let (client, delivery) = (global.client()?, out.open_private()?);
+    let response =
+        client.agree(&key, &wire::Agree { public_key, version, recipient: None }).await?;
+    deliver(delivery, global, &response.value)
 }
 
-pub(crate) async fn encapsulate(new: Encapsulate, global: &Global) -> Result<(), Failure> {
-    let made = global.client()?.encapsulate(&new.key, &wire::Encapsulate::default()).await?;
-    global.show(&made.value, |made| {
+pub(crate) async fn encapsulate(new: Encapsulate, global: &GlobalOptions) -> Result<(), CliError> {
+    let response = global.client()?.encapsulate(&new.key, &wire::Encapsulate::default()).await?;
+    global.show(&response.value, |response| {
         let secret =
-            made.shared_secret.iter().map(|it| ("shared secret", it.to_base64().to_string()));
-        let ciphertext = made.ciphertext.iter().map(|it| ("ciphertext", it.to_string()));
-        facts(made_by(secret.chain(ciphertext).collect::<Vec<_>>(), &made.key, made.version))
+            response.shared_secret.iter().map(|it| ("shared secret", it.to_base64().to_string()));
+        let ciphertext = response.ciphertext.iter().map(|it| ("ciphertext", it.to_string()));
+        facts(with_key_version(
+            secret.chain(ciphertext).collect::<Vec<_>>(),
+            &response.key,
+            response.version,
+        ))
     })
 }
 
-pub(crate) async fn decapsulate(old: Decapsulate, global: &Global) -> Result<(), Failure> {
-    let Decapsulate { maker: Maker { key, version, out }, ciphertext, accept_compromised } = old;
+pub(crate) async fn decapsulate(old: Decapsulate, global: &GlobalOptions) -> Result<(), CliError> {
+    let Decapsulate { maker: SecretOptions { key, version, out }, ciphertext, accept_compromised } =
+        old;
     let ciphertext = user_file::bytes(&ciphertext, "ciphertext")?;
-    let (client, delivery) = (global.client()?, out.for_the_owner()?);
+    let (client, delivery) = (global.client()?, out.open_private()?);
     let body = wire::Decapsulate { ciphertext, version, recipient: None, accept_compromised };
     deliver(delivery, global, &client.decapsulate(&key, &body).await?.value)
 }
 
-pub(crate) async fn derive(derive: Derive, global: &Global) -> Result<(), Failure> {
-    let Derive { maker: Maker { key, version, out }, context, bits } = derive;
-    let (client, delivery) = (global.client()?, out.for_the_owner()?);
+pub(crate) async fn derive(derive: Derive, global: &GlobalOptions) -> Result<(), CliError> {
+    let Derive { maker: SecretOptions { key, version, out }, context, bits } = derive;
+    let (client, delivery) = (global.client()?, out.open_private()?);
     let body =
         wire::Derive { context: context.into_bytes().into(), bits, version, recipient: None };
-    let made = client.derive(&key, &body).await?.value;
-    let rest = made_by([], &made.key, made.version);
-    delivery.deliver_secret(global, ("derived key", made.derived.as_ref()), &made, rest)
+    let response = client.derive(&key, &body).await?.value;
+    let rest = with_key_version([], &response.key, response.version);
+    delivery.deliver_secret(global, ("derived key", response.derived.as_ref()), &response, rest)
 }
 
-pub(crate) async fn data_key_pair(pair: DataKeyPair, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn data_key_pair(
+    pair: DataKeyPair,
+    global: &GlobalOptions,
+) -> Result<(), CliError> {
     let DataKeyPair { key, algorithm, aad, wrapped_only } = pair;
     let body = DataKeyPairRequest {
         algorithm,
@@ -125,17 +134,28 @@ pub(crate) async fn data_key_pair(pair: DataKeyPair, global: &Global) -> Result<
         wrapped_only,
         recipient: None,
     };
-    let made = global.client()?.data_key_pair(&key, &body).await?;
-    global.show(&made.value, |made| {
-        let mut told = vec![("public key", made.public_key.to_string())];
-        told.extend(made.private_key.iter().map(|it| ("private key", it.to_base64().to_string())));
-        told.push(("wrapped private key", made.wrapped_private_key.to_string()));
-        facts(made_by(told, &made.key, made.version))
+    let response = global.client()?.data_key_pair(&key, &body).await?;
+    global.show(&response.value, |response| {
+        let mut fields = vec![("public key", response.public_key.to_string())];
+        fields.extend(
+            response.private_key.iter().map(|it| ("private key", it.to_base64().to_string())),
+        );
+        fields.push(("wrapped private key", response.wrapped_private_key.to_string()));
+        facts(with_key_version(fields, &response.key, response.version))
     })
 }
 
-fn deliver(delivery: Delivery, global: &Global, made: &SharedSecret) -> Result<(), Failure> {
-    warn_if_compromised(made.compromised, &made.key);
-    let rest = made_by([], &made.key, made.version);
-    delivery.deliver_secret(global, ("shared secret", made.shared_secret.as_ref()), made, rest)
+fn deliver(
+    delivery: BinaryOutput,
+    global: &GlobalOptions,
+    response: &SharedSecret,
+) -> Result<(), CliError> {
+    warn_if_compromised(response.compromised, &response.key);
+    let rest = with_key_version([], &response.key, response.version);
+    delivery.deliver_secret(
+        global,
+        ("shared secret", response.shared_secret.as_ref()),
+        response,
+        rest,
+    )
 }

@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn batches_hold_what_one_request_takes() {
+    fn batches_respect_the_request_limits() {
         let lines = |count: usize, size: usize| -> Vec<_> {
             (1..=count).map(|line| (line, Bytes64(vec![0; size]))).collect()
         };

@@ -12,13 +12,13 @@ use serde::Serialize;
 use wire::{Bytes64, Ciphertext, DataKeyRequest, Problem, Reencrypt as Item};
 
 use crate::display::output::{facts, warn_if_compromised};
-use crate::display::target::STANDARD;
+use crate::display::target::STDIO_PATH;
 use crate::operations::batches::batches;
 use crate::operations::reencrypt_files::{self, Reencrypt};
-use crate::{Failure, Global, input::source};
+use crate::{CliError, GlobalOptions, input::source};
 
 /// The maximum number of failed line numbers listed in an error.
-const NAMED_MAX: usize = 10;
+const MAX_LISTED_LINES: usize = 10;
 
 #[derive(Args, Debug)]
 pub struct DataKey {
@@ -36,7 +36,7 @@ pub struct DataKey {
     wrapped_only: bool,
 }
 
-pub(crate) async fn data_key(data_key: DataKey, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn data_key(data_key: DataKey, global: &GlobalOptions) -> Result<(), CliError> {
     let DataKey { key, bits, aad, wrapped_only } = data_key;
     let request = DataKeyRequest { bits, aad: aad.into_bytes().into(), wrapped_only };
     let made = global.client()?.data_key(&key, &request).await?;
@@ -54,28 +54,31 @@ pub(crate) async fn data_key(data_key: DataKey, global: &Global) -> Result<(), F
 
 /// The JSON output of `reencrypt`, in the same shape as the API's batch response.
 #[derive(Serialize)]
-struct Reencrypted {
+struct ReencryptOutput {
     results: Vec<Ciphertext>,
 }
 
-pub(crate) async fn reencrypt(reencrypt: Reencrypt, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn reencrypt(
+    reencrypt: Reencrypt,
+    global: &GlobalOptions,
+) -> Result<(), CliError> {
     match (reencrypt.list(), &reencrypt.key) {
         (None, _) => reencrypt_files::run(reencrypt, global).await,
-        (Some(list), Some(key)) => print_anew(&reencrypt, key, &read(list)?, global).await,
+        (Some(list), Some(key)) => reencrypt_and_print(&reencrypt, key, &read(list)?, global).await,
         (Some(list), None) => {
             read(list)?;
-            Err(Failure::local("base64 ciphertexts, one per line, need --key"))
+            Err(CliError::local("base64 ciphertexts, one per line, need --key"))
         }
     }
 }
 
 /// Prints either every new ciphertext, in the order of the old ones, or none.
-async fn print_anew(
+async fn reencrypt_and_print(
     reencrypt: &Reencrypt,
     key: &str,
     lines: &[(usize, Bytes64)],
-    global: &Global,
-) -> Result<(), Failure> {
+    global: &GlobalOptions,
+) -> Result<(), CliError> {
     let client = global.client()?;
     let mut made = Vec::with_capacity(lines.len());
     let mut failed = Vec::new();
@@ -88,35 +91,35 @@ async fn print_anew(
             }
         }
     }
-    if let Some(problem) = refusal(failed) {
+    if let Some(problem) = summarize_failures(failed) {
         return Err(Error::from(problem).into());
     }
     warn_if_compromised(made.iter().any(|made| made.compromised), key);
     // Output a list even for one line, so that scripts always see the same shape.
-    global.show(&Reencrypted { results: made }, |made| {
+    global.show(&ReencryptOutput { results: made }, |made| {
         made.results.iter().map(|made| made.ciphertext.to_string()).collect::<Vec<_>>().join("\n")
     })
 }
 
 /// Reads one base64 ciphertext per line, and returns each with its line number.
-fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, Failure> {
-    let path = source::named(list);
-    let bytes = files::read(path).map_err(Failure::unread)?;
+fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, CliError> {
+    let path = source::resolve_path(list);
+    let bytes = files::read(path).map_err(CliError::unreadable)?;
     if bytes.starts_with(stream::MAGIC) {
         let why = "files written by `strongroom encrypt` are rewritten in place: name the file instead \
              of piping it";
-        return Err(Failure::at(path, why));
+        return Err(CliError::in_file(path, why));
     }
-    let text = files::text(bytes).map_err(|why| Failure::unread(why.at(path)))?;
+    let text = files::text(bytes).map_err(|why| CliError::unreadable(why.with_path(path)))?;
     let parse = |(line, entry): (usize, &str)| {
         let tip =
             if entry.starts_with(['{', '[']) { "\ntip: JSON lines need --pointer" } else { "" };
-        let wrong = |why| Failure::local(format_args!("{}:{line}: {why}{tip}", path.display()));
+        let wrong = |why| CliError::local(format_args!("{}:{line}: {why}{tip}", path.display()));
         Bytes64::parse(entry).map(|ciphertext| (line, ciphertext)).map_err(wrong)
     };
     let lines = files::entries(&text).map(parse).collect::<Result<Vec<_>, _>>()?;
     if lines.is_empty() {
-        return Err(Failure::unread(files::Refused::Empty.at(path)));
+        return Err(CliError::unreadable(files::FileErrorKind::Empty.with_path(path)));
     }
     Ok(lines)
 }
@@ -127,8 +130,10 @@ impl Reencrypt {
     fn list(&self) -> Option<&Path> {
         match &self.paths[..] {
             _ if self.dry_run || !self.pointers.is_empty() => None,
-            [] => Some(Path::new(STANDARD)),
-            [path] if path.as_os_str() == STANDARD || !reencrypt_files::takes(path) => Some(path),
+            [] => Some(Path::new(STDIO_PATH)),
+            [path] if path.as_os_str() == STDIO_PATH || !reencrypt_files::is_rewritable(path) => {
+                Some(path)
+            }
             _ => None,
         }
     }
@@ -142,7 +147,7 @@ impl Reencrypt {
         client: &Client,
         key: &str,
         batch: &[(usize, Bytes64)],
-    ) -> Result<Vec<Result<Ciphertext, Problem>>, Failure> {
+    ) -> Result<Vec<Result<Ciphertext, Problem>>, CliError> {
         let bytes = |text: &String| Bytes64(text.clone().into_bytes());
         let item = |(_, ciphertext): &(usize, Bytes64)| Item {
             ciphertext: ciphertext.clone(),
@@ -156,9 +161,10 @@ impl Reencrypt {
 }
 
 /// Returns the error of the first failed line, extended with the numbers of the failed lines.
-fn refusal(failed: Vec<(usize, Problem)>) -> Option<Problem> {
-    let lines: Vec<_> = failed.iter().take(NAMED_MAX).map(|(line, _)| line.to_string()).collect();
-    let more = failed.len().saturating_sub(NAMED_MAX);
+fn summarize_failures(failed: Vec<(usize, Problem)>) -> Option<Problem> {
+    let lines: Vec<_> =
+        failed.iter().take(MAX_LISTED_LINES).map(|(line, _)| line.to_string()).collect();
+    let more = failed.len().saturating_sub(MAX_LISTED_LINES);
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let (_, first) = failed.into_iter().next()?;
     let why = first.detail.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
@@ -175,15 +181,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_names_the_lines() {
+    fn error_lists_the_failed_lines() {
         let failed = |lines: std::ops::Range<usize>| {
             lines.map(|line| (line, Problem::new(Code::CryptographicFailure))).collect()
         };
-        assert!(refusal(Vec::new()).is_none());
-        let one = refusal(failed(7..8)).unwrap();
+        assert!(summarize_failures(Vec::new()).is_none());
+        let one = summarize_failures(failed(7..8)).unwrap();
         assert_eq!(one.code, Code::CryptographicFailure);
         assert!(one.to_string().contains("line 7"), "{one}");
-        let many = refusal(failed(1..13)).unwrap().to_string();
+        let many = summarize_failures(failed(1..13)).unwrap().to_string();
         assert!(many.contains("9, 10 and 2 more"), "{many}");
     }
 }

@@ -19,8 +19,8 @@ use wire::{Bytes64, DataKeyRequest, Decrypt as DecryptBody, Scheme};
 
 use crate::choice::one_of;
 use crate::display::output::warn_if_compromised;
-use crate::display::target::{STANDARD, Target, descriptor};
-use crate::{Failure, Global, input::source, input::user_file};
+use crate::display::target::{OutputTarget, STDIO_PATH, descriptor};
+use crate::{CliError, GlobalOptions, input::source, input::user_file};
 
 /// The input size limit: enough for the longest API ciphertext as base64 in a UTF-16 file.
 const API_INPUT_MAX: u64 = 4 * PLAINTEXT_MAX as u64;
@@ -36,7 +36,7 @@ pub struct Encrypt {
     #[arg(long, default_value = "")]
     aad: String,
     #[command(flatten)]
-    files: Files,
+    files: FileOptions,
 }
 
 #[derive(Args, Debug)]
@@ -54,44 +54,44 @@ pub struct Decrypt {
     #[arg(long)]
     accept_compromised: bool,
     #[command(flatten)]
-    files: Files,
+    files: FileOptions,
 }
 
 #[derive(Args, Debug)]
-struct Files {
+struct FileOptions {
     /// The file to read, `-` for stdin
-    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     input: PathBuf,
     /// The file to write, or a pipe or device; `-` for stdout
-    #[arg(long, default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(long, default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     out: PathBuf,
     /// Replace an existing file
     #[arg(long, short)]
     force: bool,
 }
 
-pub(crate) async fn encrypt(encrypt: Encrypt, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn encrypt(encrypt: Encrypt, global: &GlobalOptions) -> Result<(), CliError> {
     let Encrypt { key, aad, files } = encrypt;
     let (mut source, bar) = source::open(&files.input)?;
     let target = files.create(0o666)?;
     if target.is_terminal() {
-        return Err(Failure::local("ciphertext cannot go to a terminal: name a file with --out"));
+        return Err(CliError::local("ciphertext cannot go to a terminal: name a file with --out"));
     }
     let request = DataKeyRequest { bits: 256, aad: aad.into_bytes().into(), wrapped_only: false };
     let made = global.client()?.data_key(&key, &request).await?;
     let plaintext =
-        made.plaintext.ok_or_else(|| Failure::local("the response contains no data key"))?;
+        made.plaintext.ok_or_else(|| CliError::local("the response contains no data key"))?;
     let data_key = SecretBytes::from_zeroizing(plaintext.into_zeroizing());
     let wrapped = made.ciphertext.0;
     transfer(target, bar, move |target, bar| {
         stream::encrypt(&data_key, &wrapped, &mut source, target, |done| bar.set_position(done))
             .map(drop)
-            .map_err(Failure::local)
+            .map_err(CliError::local)
     })
     .await
 }
 
-pub(crate) async fn decrypt(decrypt: Decrypt, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn decrypt(decrypt: Decrypt, global: &GlobalOptions) -> Result<(), CliError> {
     let Decrypt { key, aad, scheme, accept_compromised, files } = decrypt;
     let (mut source, bar) = source::open(&files.input)?;
     let client = global.client()?;
@@ -99,9 +99,9 @@ pub(crate) async fn decrypt(decrypt: Decrypt, global: &Global) -> Result<(), Fai
     let read = tokio::task::spawn_blocking(move || {
         read_ciphertext(&mut source, has_key).map(|read| (read, source))
     });
-    let read = read.await.map_err(Failure::local)?;
+    let read = read.await.map_err(CliError::local)?;
     let ((ciphertext, header), mut source) =
-        read.map_err(|error| source::unread(&files.input, error))?;
+        read.map_err(|error| source::read_error(&files.input, error))?;
     // Only the owner may read the plaintext.
     let target = files.create(0o600)?;
     let aad = aad.into_bytes().into();
@@ -115,11 +115,11 @@ pub(crate) async fn decrypt(decrypt: Decrypt, global: &Global) -> Result<(), Fai
     let plaintext = SecretBytes::from_zeroizing(opened.plaintext.into_zeroizing());
     transfer(target, bar, move |target, bar| {
         let Some(header) = header else {
-            return plaintext.expose(|bytes| target.write_all(bytes)).map_err(Failure::local);
+            return plaintext.expose(|bytes| target.write_all(bytes)).map_err(CliError::local);
         };
         stream::decrypt(&header, &plaintext, &mut source, target, |done| bar.set_position(done))
             .map(drop)
-            .map_err(Failure::local)
+            .map_err(CliError::local)
     })
     .await
 }
@@ -147,7 +147,8 @@ fn read_ciphertext(
         return Err("it is an encrypted file in base64: decode it with `base64 -di FILE`".into());
     }
     let tip = if may_be_rsa { "; an RSA ciphertext needs --key" } else { "" };
-    Err(format!("{}, nor a single ciphertext of its API{tip}", stream::StreamError::Foreign).into())
+    Err(format!("{}, nor a single ciphertext of its API{tip}", stream::StreamError::NotEncrypted)
+        .into())
 }
 
 /// Adds the other possible causes to a decryption error. Without a key name, the cluster reports
@@ -169,43 +170,43 @@ fn with_other_causes(mut error: client::Error) -> client::Error {
 /// The thread does not belong to the runtime: a read of stdin may hang forever, and the process must be
 /// able to end without it.
 pub(crate) async fn transfer(
-    mut target: Target,
+    mut target: OutputTarget,
     bar: ProgressBar,
-    work: impl FnOnce(&mut Target, &ProgressBar) -> Result<(), Failure> + Send + 'static,
-) -> Result<(), Failure> {
+    work: impl FnOnce(&mut OutputTarget, &ProgressBar) -> Result<(), CliError> + Send + 'static,
+) -> Result<(), CliError> {
     let temporary = target.temporary().map(Path::to_path_buf);
-    let mut terminate = signal(SignalKind::terminate()).map_err(Failure::local)?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(CliError::local)?;
     let (sender, receiver) = oneshot::channel();
     #[expect(clippy::disallowed_methods, reason = "a runtime would wait for a read that hangs")]
     std::thread::spawn(move || {
         let outcome = work(&mut target, &bar);
         bar.finish_and_clear();
-        let outcome = outcome.and_then(|()| target.finish().map_err(Failure::local));
+        let outcome = outcome.and_then(|()| target.finish().map_err(CliError::local));
         // After an interrupt there is no receiver any more.
         let _ = sender.send(outcome);
     });
     tokio::select! {
-        outcome = receiver => return outcome.map_err(Failure::local)?,
+        outcome = receiver => return outcome.map_err(CliError::local)?,
         _ = tokio::signal::ctrl_c() => {}
         _ = terminate.recv() => {}
     }
     if let Some(path) = temporary {
         let _ = fs::remove_file(path);
     }
-    Err(Failure::local("interrupted"))
+    Err(CliError::local("interrupted"))
 }
 
-impl Files {
-    fn create(&self, mode: u32) -> Result<Target, Failure> {
-        let target = Target::open(&self.out, mode, self.force)?;
-        let source = if self.input.as_os_str() == STANDARD {
+impl FileOptions {
+    fn create(&self, mode: u32) -> Result<OutputTarget, CliError> {
+        let target = OutputTarget::open(&self.out, mode, self.force)?;
+        let source = if self.input.as_os_str() == STDIO_PATH {
             descriptor::duplicate(descriptor::STDIN).and_then(|stdin| stdin.metadata())
         } else {
             fs::metadata(&self.input)
         };
         if source.is_ok_and(|source| target.destroys(&source)) {
             let out = self.out.display();
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "{out} is also the input, and cannot be replaced safely: specify another --out"
             )));
         }

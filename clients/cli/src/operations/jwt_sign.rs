@@ -9,8 +9,8 @@ use clap::{Args, Subcommand, ValueHint};
 use serde_json::{Map, Value, json};
 use wire::{Encoding, Scheme, Span, Time};
 
-use crate::display::target::STANDARD;
-use crate::{Failure, Global, input::source, input::user_file};
+use crate::display::target::STDIO_PATH;
+use crate::{CliError, GlobalOptions, input::source, input::user_file};
 
 const DEFAULT_TTL_SECONDS: u64 = 3_600;
 
@@ -39,18 +39,18 @@ pub struct Sign {
     #[arg(long, value_name = "TEXT", default_value = "JWT")]
     typ: String,
     /// A file with the claims as a JSON object, `-` for stdin
-    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     claims: PathBuf,
 }
 
 impl Sign {
-    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+    pub(crate) async fn run(self, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { key, version, ttl, typ, claims } = self;
         let claims = with_lifetime(read_claims(&claims)?, Time::now(), ttl)?;
         let client = global.client()?;
         let wire::PublicKey { version, jwk, .. } = client.public_key(&key, version).await?;
         let (Some(alg), Some(kid)) = (jwk.get("alg"), jwk.get("kid")) else {
-            return Err(Failure::Unfit(format!(
+            return Err(CliError::Rejected(format!(
                 "{key} has no JWS algorithm: it must be a signing key, and the cluster must have finished its upgrade"
             )));
         };
@@ -71,19 +71,19 @@ impl Sign {
     }
 }
 
-fn read_claims(path: &Path) -> Result<Claims, Failure> {
-    if path.as_os_str() == STANDARD && std::io::stdin().is_terminal() {
-        return Err(Failure::local(
+fn read_claims(path: &Path) -> Result<Claims, CliError> {
+    if path.as_os_str() == STDIO_PATH && std::io::stdin().is_terminal() {
+        return Err(CliError::local(
             "name a file with the claims as a JSON object, or pipe them in",
         ));
     }
-    let text = files::text(user_file::read(path)?).map_err(|why| source::unread(path, why))?;
+    let text = files::text(user_file::read(path)?).map_err(|why| source::read_error(path, why))?;
     serde_json::from_str(&text)
-        .map_err(|why| source::unread(path, format!("the claims must be a JSON object: {why}")))
+        .map_err(|why| source::read_error(path, format!("the claims must be a JSON object: {why}")))
 }
 
 /// Adds `iat` and `exp`, and rejects registered claims of a type that verifiers reject (RFC 7519, 4.1).
-fn with_lifetime(mut claims: Claims, now: Time, ttl: Option<Span>) -> Result<Claims, Failure> {
+fn with_lifetime(mut claims: Claims, now: Time, ttl: Option<Span>) -> Result<Claims, CliError> {
     for (name, value) in &claims {
         let is_string_list =
             || value.as_array().is_some_and(|all| all.iter().all(Value::is_string));
@@ -93,14 +93,14 @@ fn with_lifetime(mut claims: Claims, now: Time, ttl: Option<Span>) -> Result<Cla
             "exp" | "nbf" | "iat" if !value.is_number() => "a number of seconds since 1970",
             _ => continue,
         };
-        return Err(Failure::local(format_args!("the claim `{name}` must be {expected}")));
+        return Err(CliError::local(format_args!("the claim `{name}` must be {expected}")));
     }
     let now = now.0 / 1_000;
     claims.entry("iat").or_insert(now.into());
     if ttl.is_some() || !claims.contains_key("exp") {
         let seconds = ttl.map_or(DEFAULT_TTL_SECONDS, |ttl| ttl.0 / 1_000);
         if seconds == 0 {
-            return Err(Failure::local("--ttl must be at least 1s"));
+            return Err(CliError::local("--ttl must be at least 1s"));
         }
         claims.insert("exp".into(), (now + seconds).into());
     }
@@ -111,7 +111,7 @@ fn with_lifetime(mut claims: Claims, now: Time, ttl: Option<Span>) -> Result<Cla
 mod tests {
     use super::*;
 
-    fn complete(claims: Value, ttl: Option<&str>) -> Result<Value, Failure> {
+    fn complete(claims: Value, ttl: Option<&str>) -> Result<Value, CliError> {
         let ttl = ttl.map(|ttl| ttl.parse().unwrap());
         with_lifetime(serde_json::from_value(claims).unwrap(), Time(100_999), ttl).map(Value::from)
     }

@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::display::output::{print, write};
-use crate::{Failure, Format, Global};
+use crate::{CliError, Format, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub struct Random {
@@ -18,7 +18,7 @@ pub struct Random {
     raw: bool,
 }
 
-pub(crate) async fn run(random: Random, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(random: Random, global: &GlobalOptions) -> Result<(), CliError> {
     let answer = global.client()?.random(random.bytes).await?;
     if random.raw {
         return answer.random.expose(write);

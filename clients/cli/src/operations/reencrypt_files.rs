@@ -25,34 +25,34 @@ use indicatif::{ProgressBar, ProgressStyle};
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 
-use self::classifier::Routes;
-use self::cluster::{Cluster, Remote};
+use self::classifier::CiphertextClassifier;
+use self::cluster::{BlockingClient, KeyApi};
 pub(crate) use self::options::Reencrypt;
-use self::report::Report;
-use self::state::Campaign;
+use self::report::ReencryptReport;
+use self::state::ReencryptJob;
 use crate::display::output::{count, notice};
-use crate::display::target::STANDARD;
-use crate::{Failure, Global};
+use crate::display::target::STDIO_PATH;
+use crate::{CliError, GlobalOptions};
 
 /// Returns whether `path` is a directory or an encrypted file. Never reads from a pipe.
-pub(crate) fn takes(path: &Path) -> bool {
+pub(crate) fn is_rewritable(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|about| {
         about.is_dir()
             || (about.is_file() && walk::open(path).is_ok_and(|(_, is_envelope)| is_envelope))
     })
 }
 
-pub(crate) async fn run(mut options: Reencrypt, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn run(mut options: Reencrypt, global: &GlobalOptions) -> Result<(), CliError> {
     check(&options)?;
     options.pointers.sort();
     options.pointers.dedup();
-    let cluster = Remote { client: global.client()?, runtime: Handle::current() };
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(Failure::local)?;
-    let mut terminate = signal(SignalKind::terminate()).map_err(Failure::local)?;
+    let cluster = BlockingClient { client: global.client()?, runtime: Handle::current() };
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(CliError::local)?;
+    let mut terminate = signal(SignalKind::terminate()).map_err(CliError::local)?;
     let interrupted = Arc::new(AtomicBool::new(false));
     let seen = interrupted.clone();
     let mut work =
-        tokio::task::spawn_blocking(move || conduct(&options, &cluster, &seen, spinner()));
+        tokio::task::spawn_blocking(move || run_job(&options, &cluster, &seen, spinner()));
     let ended = loop {
         tokio::select! {
             ended = &mut work => break ended,
@@ -62,8 +62,8 @@ pub(crate) async fn run(mut options: Reencrypt, global: &Global) -> Result<(), F
         // Let the worker finish up the current file, so that its progress is not lost.
         interrupted.store(true, Ordering::Relaxed);
     };
-    let (report, outcome) = ended.map_err(Failure::local)??;
-    global.show(&report, Report::page)?;
+    let (report, outcome) = ended.map_err(CliError::local)??;
+    global.show(&report, ReencryptReport::page)?;
     if report.skipped_for_pointer > 0 {
         let files = count(report.skipped_for_pointer, "file");
         notice(format!("warning: skipped {files} of JSON lines: use --pointer to include them"));
@@ -71,21 +71,21 @@ pub(crate) async fn run(mut options: Reencrypt, global: &Global) -> Result<(), F
     outcome
 }
 
-fn check(options: &Reencrypt) -> Result<(), Failure> {
+fn check(options: &Reencrypt) -> Result<(), CliError> {
     let Reencrypt { key, to_key, to_aad, paths, .. } = options;
     if to_aad.is_some() && (key.is_none() || to_key.is_none() || key == to_key) {
-        return Err(Failure::local(
+        return Err(CliError::local(
             "for files, --to-aad needs --key and another --to-key: a ciphertext does not show its aad, so a \
              second run could not tell what is done",
         ));
     }
     for path in paths {
-        if path.as_os_str() == STANDARD {
-            return Err(Failure::local("stdin cannot be rewritten: specify files or directories"));
+        if path.as_os_str() == STDIO_PATH {
+            return Err(CliError::local("stdin cannot be rewritten: specify files or directories"));
         }
-        let about = fs::metadata(path).map_err(|error| Failure::at(path, error))?;
+        let about = fs::metadata(path).map_err(|error| CliError::in_file(path, error))?;
         if !about.is_dir() && !about.is_file() {
-            return Err(Failure::at(path, "it is neither a file nor a directory"));
+            return Err(CliError::in_file(path, "it is neither a file nor a directory"));
         }
     }
     Ok(())
@@ -93,21 +93,25 @@ fn check(options: &Reencrypt) -> Result<(), Failure> {
 
 /// Runs the re-encryption and returns its report and outcome. The outer error means that it could
 /// not start.
-fn conduct(
+fn run_job(
     options: &Reencrypt,
-    cluster: &dyn Cluster,
+    cluster: &dyn KeyApi,
     interrupted: &AtomicBool,
     bar: ProgressBar,
-) -> Result<(Report, Result<(), Failure>), Failure> {
-    let mut campaign = Campaign {
+) -> Result<(ReencryptReport, Result<(), CliError>), CliError> {
+    let mut campaign = ReencryptJob {
         options,
         cluster,
         interrupted,
-        routes: Routes::new(cluster, options.key.as_deref(), options.to_key.as_deref())?,
+        classifier: CiphertextClassifier::new(
+            cluster,
+            options.key.as_deref(),
+            options.to_key.as_deref(),
+        )?,
         waiting: Vec::new(),
-        pointed: None,
-        halt: None,
-        report: Report::new(options.dry_run),
+        pointer_matched: None,
+        fatal_error: None,
+        report: ReencryptReport::new(options.dry_run),
         bar,
     };
     for path in &options.paths {

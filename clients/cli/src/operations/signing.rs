@@ -15,11 +15,11 @@ use wire::{
 };
 
 use crate::choice::one_of;
-use crate::display::binary::{Out, made_by};
+use crate::display::binary::{OutputOptions, with_key_version};
 use crate::display::output::{facts, notice, or_dash, warn_if_compromised};
-use crate::display::target::STANDARD;
-use crate::input::message::{Input, Message};
-use crate::{Failure, Global, input::user_file};
+use crate::display::target::STDIO_PATH;
+use crate::input::message::{Message, MessageInput};
+use crate::{CliError, GlobalOptions, input::user_file};
 
 /// The maximum length of a base64 signature. An `ml-dsa-87` signature has 6,172 characters.
 const SIGNATURE_TEXT_MAX: usize = 8 << 10;
@@ -27,18 +27,18 @@ const SIGNATURE_TEXT_MAX: usize = 8 << 10;
 #[derive(Args, Debug)]
 pub struct Sign {
     #[command(flatten)]
-    signed: Signed,
+    signed: SignatureOptions,
     /// The version that signs; default: the primary one
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
     #[command(flatten)]
-    out: Out,
+    out: OutputOptions,
 }
 
 #[derive(Args, Debug)]
 pub struct Verify {
     #[command(flatten)]
-    signed: Signed,
+    signed: SignatureOptions,
     /// The signature, as `sign` printed it
     #[arg(
         long,
@@ -51,12 +51,12 @@ pub struct Verify {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "signature")]
     signature_file: Option<PathBuf>,
     #[command(flatten)]
-    tried: Tried,
+    tried: VersionOptions,
 }
 
 /// Options shared by `sign` and `verify`.
 #[derive(Args, Debug)]
-struct Signed {
+struct SignatureOptions {
     /// The name of the key
     #[arg(long, short)]
     key: String,
@@ -71,12 +71,12 @@ struct Signed {
     #[arg(long, value_name = "TEXT")]
     context: Option<String>,
     #[command(flatten)]
-    input: Input,
+    input: MessageInput,
 }
 
 /// Options that select which key versions to verify with.
 #[derive(Args, Debug)]
-struct Tried {
+struct VersionOptions {
     /// Try only this version; default: every usable version, newest first
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
@@ -94,9 +94,9 @@ pub struct Mac {
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
     #[command(flatten)]
-    input: Input,
+    input: MessageInput,
     #[command(flatten)]
-    out: Out,
+    out: OutputOptions,
 }
 
 #[derive(Args, Debug)]
@@ -111,9 +111,9 @@ pub struct VerifyMac {
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "mac")]
     mac_file: Option<PathBuf>,
     #[command(flatten)]
-    input: Input,
+    input: MessageInput,
     #[command(flatten)]
-    tried: Tried,
+    tried: VersionOptions,
 }
 
 #[derive(Args, Debug)]
@@ -122,36 +122,44 @@ pub struct Hash {
     #[arg(long, default_value = "sha-256", value_parser = one_of!(HashAlgorithm))]
     algorithm: HashAlgorithm,
     #[command(flatten)]
-    input: Input,
+    input: MessageInput,
 }
 
 /// An API response, plus the field `of`, which states what a MAC covers: `message` or `sha-256`.
 #[derive(Serialize)]
-struct Of<'a, T> {
+struct WithMacInput<'a, T> {
     #[serde(flatten)]
     answer: &'a T,
     #[serde(skip_serializing_if = "Option::is_none")]
     of: Option<&'static str>,
 }
 
-pub(crate) async fn sign(sign: Sign, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn sign(sign: Sign, global: &GlobalOptions) -> Result<(), CliError> {
     let Sign { signed, version, out } = sign;
-    let (client, delivery) = (global.client()?, out.for_anybody()?);
+    let (client, delivery) = (global.client()?, out.open_public()?);
     let item = signed.item(&client).await?.with_version(version);
-    let made = client.sign_with(&signed.key, &item).await?;
+    let response = client.sign_with(&signed.key, &item).await?;
     let bytes = if signed.encoding == Some(Encoding::Jws) {
-        made.signature.clone().into_bytes()
+        response.signature.clone().into_bytes()
     } else {
-        Bytes64::parse(&made.signature).map_err(Failure::local)?.0
+        Bytes64::parse(&response.signature).map_err(CliError::local)?.0
     };
-    let told = [("signature", made.signature.clone()), ("scheme", made.scheme.to_string())];
-    delivery.deliver(global, &bytes, &made, facts(made_by(told, &made.key, made.version)))
+    let fields =
+        [("signature", response.signature.clone()), ("scheme", response.scheme.to_string())];
+    delivery.deliver(
+        global,
+        &bytes,
+        &response,
+        facts(with_key_version(fields, &response.key, response.version)),
+    )
 }
 
-pub(crate) async fn verify(verify: Verify, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn verify(verify: Verify, global: &GlobalOptions) -> Result<(), CliError> {
     let Verify { signed, signature, signature_file, tried } = verify;
-    let signature = match beside(&signed.input, signature_file.as_deref())? {
-        Some(file) if signed.encoding == Some(Encoding::Jws) => user_file::word(file, "signature")?,
+    let signature = match second_input(&signed.input, signature_file.as_deref())? {
+        Some(file) if signed.encoding == Some(Encoding::Jws) => {
+            user_file::text_value(file, "signature")?
+        }
         Some(file) => user_file::bytes(file, "signature")?.to_string(),
         None => signature.unwrap_or_default(),
     };
@@ -160,11 +168,11 @@ pub(crate) async fn verify(verify: Verify, global: &Global) -> Result<(), Failur
             "no signature has more than {} KiB: is it the message?",
             SIGNATURE_TEXT_MAX / 4 * 3 / 1024
         );
-        return Err(Failure::local(why));
+        return Err(CliError::local(why));
     }
     let client = global.client()?;
     let wire::Sign { message, digest, scheme, encoding, context } = signed.item(&client).await?;
-    let Tried { version, accept_compromised } = tried;
+    let VersionOptions { version, accept_compromised } = tried;
     let item = wire::Verify {
         message,
         digest,
@@ -175,33 +183,49 @@ pub(crate) async fn verify(verify: Verify, global: &Global) -> Result<(), Failur
         version,
         accept_compromised,
     };
-    verdict(global, "signature", &client.verify(&signed.key, &item).await?, None)
+    report_verification(global, "signature", &client.verify(&signed.key, &item).await?, None)
 }
 
-pub(crate) async fn mac(mac: Mac, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn mac(mac: Mac, global: &GlobalOptions) -> Result<(), CliError> {
     let Mac { key, version, input, out } = mac;
-    let (client, delivery) = (global.client()?, out.for_anybody()?);
-    let (message, of) = authenticated(&input)?;
-    let made = client.mac(&key, &MakeMac { message, version }).await?;
-    let told =
-        made_by([("mac", made.mac.to_string()), ("of", of.to_owned())], &made.key, made.version);
-    delivery.deliver(global, &made.mac.0, &Of { answer: &made, of: Some(of) }, facts(told))
+    let (client, delivery) = (global.client()?, out.open_public()?);
+    let (message, of) = mac_input(&input)?;
+    let response = client.mac(&key, &MakeMac { message, version }).await?;
+    let fields = with_key_version(
+        [("mac", response.mac.to_string()), ("of", of.to_owned())],
+        &response.key,
+        response.version,
+    );
+    delivery.deliver(
+        global,
+        &response.mac.0,
+        &WithMacInput { answer: &response, of: Some(of) },
+        facts(fields),
+    )
 }
 
-pub(crate) async fn verify_mac(verify: VerifyMac, global: &Global) -> Result<(), Failure> {
-    let VerifyMac { key, mac, mac_file, input, tried: Tried { version, accept_compromised } } =
-        verify;
-    let mac = match beside(&input, mac_file.as_deref())? {
+pub(crate) async fn verify_mac(verify: VerifyMac, global: &GlobalOptions) -> Result<(), CliError> {
+    let VerifyMac {
+        key,
+        mac,
+        mac_file,
+        input,
+        tried: VersionOptions { version, accept_compromised },
+    } = verify;
+    let mac = match second_input(&input, mac_file.as_deref())? {
         Some(file) => user_file::bytes(file, "mac")?,
         None => mac.unwrap_or_default(),
     };
     let client = global.client()?;
-    let (message, of) = authenticated(&input)?;
+    let (message, of) = mac_input(&input)?;
     let item = wire::VerifyMac { message, mac, version, accept_compromised };
-    verdict(global, "MAC", &client.verify_mac(&key, &item).await?, Some(of))
+    report_verification(global, "MAC", &client.verify_mac(&key, &item).await?, Some(of))
 }
 
-pub(crate) async fn hash(Hash { algorithm, input }: Hash, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn hash(
+    Hash { algorithm, input }: Hash,
+    global: &GlobalOptions,
+) -> Result<(), CliError> {
     let answer = match input.read()? {
         Message::Whole(message) => {
             global.client()?.hash(&HashRequest { message, algorithm: Some(algorithm) }).await?
@@ -211,8 +235,8 @@ pub(crate) async fn hash(Hash { algorithm, input }: Hash, global: &Global) -> Re
     global.show(&answer, |answer| hex::encode(&answer.digest))
 }
 
-impl Signed {
-    async fn item(&self, client: &Client) -> Result<wire::Sign, Failure> {
+impl SignatureOptions {
+    async fn item(&self, client: &Client) -> Result<wire::Sign, CliError> {
         let item = wire::Sign {
             scheme: self.scheme,
             encoding: self.encoding,
@@ -236,7 +260,7 @@ fn signs(scheme: Scheme) -> bool {
     Algorithm::ALL.iter().any(|algorithm| algorithm.signing_schemes().contains(&scheme))
 }
 
-fn default_scheme(key: &wire::Key, encoding: Option<Encoding>) -> Result<Scheme, Failure> {
+fn default_scheme(key: &wire::Key, encoding: Option<Encoding>) -> Result<Scheme, CliError> {
     let wire::Key { name, algorithm, .. } = key;
     let label = key.labels.get(Scheme::JWT_LABEL).filter(|_| encoding == Some(Encoding::Jws));
     if let Some(scheme) = label.and_then(|name| Scheme::from_rsa_jws(name))
@@ -246,26 +270,26 @@ fn default_scheme(key: &wire::Key, encoding: Option<Encoding>) -> Result<Scheme,
     }
     match algorithm {
         Word::Known(known) => known.signing_schemes().first().copied().ok_or_else(|| {
-            Failure::Unfit(format!("{name} does not sign: its algorithm is {algorithm}"))
+            CliError::Rejected(format!("{name} does not sign: its algorithm is {algorithm}"))
         }),
-        Word::Unknown(_) => Err(Failure::local(format_args!(
+        Word::Unknown(_) => Err(CliError::local(format_args!(
             "this client does not know {algorithm}: specify --scheme"
         ))),
     }
 }
 
 /// Returns the hash function used to prehash a large message for `scheme`.
-fn hash_of(scheme: Scheme) -> Result<HashAlgorithm, Failure> {
+fn hash_of(scheme: Scheme) -> Result<HashAlgorithm, CliError> {
     scheme.digest().ok_or_else(|| {
         if !signs(scheme) {
-            return Failure::local(format_args!("{scheme} is not a signature scheme"));
+            return CliError::local(format_args!("{scheme} is not a signature scheme"));
         }
         let tip = if scheme == Scheme::Ed25519 {
             "with `--scheme ed25519ph` the same key takes any size; `sign` and `verify` both need it"
         } else {
             "sign a small file that has its digest, such as the output of `sha512sum`"
         };
-        Failure::local(format_args!(
+        CliError::local(format_args!(
             "{scheme} needs the whole message, and this one is longer than {} KiB\ntip: {tip}",
             PLAINTEXT_MAX >> 10
         ))
@@ -273,7 +297,7 @@ fn hash_of(scheme: Scheme) -> Result<HashAlgorithm, Failure> {
 }
 
 /// Returns the bytes to compute the MAC over, and a label for them: `message` or `sha-256`.
-fn authenticated(input: &Input) -> Result<(Bytes64, &'static str), Failure> {
+fn mac_input(input: &MessageInput) -> Result<(Bytes64, &'static str), CliError> {
     match input.read()? {
         Message::Whole(message) => Ok((message, "message")),
         Message::Large(large) => {
@@ -289,31 +313,34 @@ fn authenticated(input: &Input) -> Result<(Bytes64, &'static str), Failure> {
 
 /// Returns the signature or MAC file, after checking that it and the message do not both come from
 /// stdin.
-fn beside<'a>(input: &Input, file: Option<&'a Path>) -> Result<Option<&'a Path>, Failure> {
-    if input.is_stdin() && file.is_some_and(|file| file.as_os_str() == STANDARD) {
-        return Err(Failure::local(
+fn second_input<'a>(
+    input: &MessageInput,
+    file: Option<&'a Path>,
+) -> Result<Option<&'a Path>, CliError> {
+    if input.is_stdin() && file.is_some_and(|file| file.as_os_str() == STDIO_PATH) {
+        return Err(CliError::local(
             "only one input can come from stdin: name a file for the other",
         ));
     }
     Ok(file)
 }
 
-fn verdict(
-    global: &Global,
+fn report_verification(
+    global: &GlobalOptions,
     what: &str,
     answer: &Verified,
     of: Option<&'static str>,
-) -> Result<(), Failure> {
-    global.show(&Of { answer, of }, |_| {
-        let told = [
+) -> Result<(), CliError> {
+    global.show(&WithMacInput { answer, of }, |_| {
+        let fields = [
             ("valid", answer.valid.to_string()),
             ("key", answer.key.clone()),
             ("version", or_dash(answer.version)),
         ];
-        facts(told.into_iter().chain(of.map(|of| ("of", of.to_owned()))))
+        facts(fields.into_iter().chain(of.map(|of| ("of", of.to_owned()))))
     })?;
     if !answer.valid {
-        return Err(Failure::Unfit(format!("the {what} is not valid")));
+        return Err(CliError::Rejected(format!("the {what} is not valid")));
     }
     warn_if_compromised(answer.compromised, &answer.key);
     Ok(())
@@ -326,13 +353,13 @@ mod tests {
     #[test]
     fn a_scheme_without_a_digest_is_refused_with_a_way_out() {
         assert_eq!(hash_of(Scheme::EcdsaSha384).unwrap(), HashAlgorithm::Sha384);
-        for (scheme, told) in [
+        for (scheme, fields) in [
             (Scheme::Ed25519, "64 KiB\ntip: with `--scheme ed25519ph`"),
             (Scheme::MlDsa, "sha512sum"),
             (Scheme::AesKwp, "not a signature scheme"),
         ] {
             let refused = hash_of(scheme).unwrap_err().to_string();
-            assert!(refused.contains(told), "{refused}");
+            assert!(refused.contains(fields), "{refused}");
         }
     }
 }

@@ -7,11 +7,11 @@ use clap::{Args, ValueHint};
 use wire::{Algorithm, KeyFormat, Scheme};
 
 use crate::choice::one_of;
-use crate::display::binary::{Out, made_by};
+use crate::display::binary::{OutputOptions, with_key_version};
 use crate::display::output::{facts, warn_if_compromised};
-use crate::display::target::STANDARD;
-use crate::input::user_file::{self, Material, Written};
-use crate::{Failure, Global};
+use crate::display::target::STDIO_PATH;
+use crate::input::user_file::{self, InputEncoding, InputMaterial};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub struct Wrap {
@@ -19,10 +19,10 @@ pub struct Wrap {
     #[arg(long, short)]
     key: String,
     /// A file with the key material: its bytes, or PKCS#8 in PEM; `-` for stdin
-    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     input: PathBuf,
     #[command(flatten)]
-    written: Written,
+    written: InputEncoding,
     /// Wrap this cluster key instead of a file; this counts as an export
     #[arg(long, value_name = "KEY", conflicts_with_all = ["input", "hex", "base64"])]
     export: Option<String>,
@@ -33,7 +33,7 @@ pub struct Wrap {
     #[arg(long, value_parser = one_of!(Scheme, wraps))]
     scheme: Option<Scheme>,
     #[command(flatten)]
-    out: Out,
+    out: OutputOptions,
 }
 
 #[derive(Args, Debug)]
@@ -42,7 +42,7 @@ pub struct Unwrap {
     #[arg(long, short)]
     key: String,
     /// A file with the wrapped key: its bytes, or base64; `-` for stdin
-    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    #[arg(default_value = STDIO_PATH, value_hint = ValueHint::FilePath)]
     input: PathBuf,
     /// The wrapping scheme; default: inferred from the key and the input length
     #[arg(long, value_parser = one_of!(Scheme, wraps))]
@@ -54,31 +54,31 @@ pub struct Unwrap {
     #[arg(long)]
     accept_compromised: bool,
     #[command(flatten)]
-    out: Out,
+    out: OutputOptions,
 }
 
-pub(crate) async fn wrap(wrap: Wrap, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn wrap(wrap: Wrap, global: &GlobalOptions) -> Result<(), CliError> {
     let Wrap { key, input, written, export, form, scheme, out } = wrap;
     let mut body = wire::Wrap { key_material: None, key: export, format: form, scheme };
     if body.key.is_none() {
-        let Material { bytes, format } = written.read(&input)?;
+        let InputMaterial { bytes, format } = written.read(&input)?;
         (body.key_material, body.format) = (Some(bytes), form.or(format));
     }
-    let (client, delivery) = (global.client()?, out.for_anybody()?);
+    let (client, delivery) = (global.client()?, out.open_public()?);
     let made = client.wrap_key(&key, &body).await?;
-    let told = made_by([("wrapped", made.wrapped.to_string())], &made.key, made.version);
-    delivery.deliver(global, &made.wrapped.0, &made, facts(told))
+    let fields = with_key_version([("wrapped", made.wrapped.to_string())], &made.key, made.version);
+    delivery.deliver(global, &made.wrapped.0, &made, facts(fields))
 }
 
-pub(crate) async fn unwrap(unwrap: Unwrap, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn unwrap(unwrap: Unwrap, global: &GlobalOptions) -> Result<(), CliError> {
     let Unwrap { key, input, scheme, version, accept_compromised, out } = unwrap;
     let wrapped = user_file::bytes(&input, "wrapped")?;
     let body =
         wire::Unwrap { wrapped, scheme, version, accept_compromised, ..wire::Unwrap::default() };
-    let (client, delivery) = (global.client()?, out.for_the_owner()?);
+    let (client, delivery) = (global.client()?, out.open_private()?);
     let opened = client.unwrap_key(&key, &body).await?.value;
     warn_if_compromised(opened.compromised, &opened.key);
-    let rest = made_by([], &opened.key, opened.version);
+    let rest = with_key_version([], &opened.key, opened.version);
     delivery.deliver_secret(global, ("key material", opened.key_material.as_ref()), &opened, rest)
 }
 

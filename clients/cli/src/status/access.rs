@@ -6,14 +6,14 @@ use client::{Client, Error, Place};
 use model_types::Right;
 use wire::{Binding, Code, Minting, NamespaceState, Page, Time, TokenRole, Word};
 
-use crate::display::output::{count, some_of};
+use crate::display::output::{abbreviated_list, count};
 use crate::{access::issuer, access::token};
 
 /// The time limit for each query. The warnings are optional, so slow queries are abandoned.
-const PATIENCE: Duration = Duration::from_secs(2);
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) async fn warnings(client: &Client) -> Vec<String> {
-    let client = &client.without_namespace().with_deadline(PATIENCE);
+    let client = &client.without_namespace().with_deadline(QUERY_TIMEOUT);
     let bindings = match client.whoami().await {
         Ok(caller) => Some(caller.bindings),
         // An older cluster has only tokens, and no role bindings.
@@ -28,12 +28,12 @@ pub(super) async fn warnings(client: &Client) -> Vec<String> {
     let page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
     let admin = Some(TokenRole::Admin);
     let (settings, tokens, admins, issuers, policies, namespaces) = tokio::join!(
-        ask(may(Right::ShowSettings), client.settings()),
-        ask(may(Right::ListTokens), client.tokens(&page)),
-        ask(may(Right::ListBindings), client.bindings(&Place::Cluster, None, admin)),
-        ask(may(Right::ListIssuers), client.issuers()),
-        ask(may(Right::ListPolicies), client.policies(&Place::Cluster)),
-        ask(may(Right::ListNamespaces), client.namespaces()),
+        query_if(may(Right::ShowSettings), client.settings()),
+        query_if(may(Right::ListTokens), client.tokens(&page)),
+        query_if(may(Right::ListBindings), client.bindings(&Place::Cluster, None, admin)),
+        query_if(may(Right::ListIssuers), client.issuers()),
+        query_if(may(Right::ListPolicies), client.policies(&Place::Cluster)),
+        query_if(may(Right::ListNamespaces), client.namespaces()),
     );
 
     let mut lines = Vec::new();
@@ -61,7 +61,7 @@ pub(super) async fn warnings(client: &Client) -> Vec<String> {
         )
     }));
     let frozen = namespaces.into_iter().filter(|it| it.state == NamespaceState::Frozen);
-    let frozen = some_of(&frozen.map(|it| it.name).collect::<Vec<_>>());
+    let frozen = abbreviated_list(&frozen.map(|it| it.name).collect::<Vec<_>>());
     lines.extend(frozen.map(|names| format!("these namespaces are frozen: {names}")));
     lines
 }
@@ -70,9 +70,13 @@ fn permits(binding: &Binding, right: Right) -> bool {
     binding.scope == "cluster" && matches!(binding.role, Word::Known(role) if role.has(right))
 }
 
-async fn ask<T: Default>(may: bool, question: impl Future<Output = Result<T, Error>>) -> T {
+async fn query_if<T: Default>(may: bool, question: impl Future<Output = Result<T, Error>>) -> T {
     if !may {
         return T::default();
     }
-    tokio::time::timeout(PATIENCE, question).await.ok().and_then(Result::ok).unwrap_or_default()
+    tokio::time::timeout(QUERY_TIMEOUT, question)
+        .await
+        .ok()
+        .and_then(Result::ok)
+        .unwrap_or_default()
 }

@@ -8,13 +8,13 @@ use wire::{ClusterStatus, Health, Role};
 
 use crate::display::output::{or_dash, rows};
 use crate::display::page::Table;
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 /// The time limit for each request, so that a hung node does not block the output.
-pub(super) const PATIENCE: Duration = Duration::from_secs(3);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Serialize)]
-pub(super) struct Node {
+pub(super) struct NodeHealth {
     address: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     health: Option<Health>,
@@ -24,31 +24,31 @@ pub(super) struct Node {
     failure: Option<Error>,
 }
 
-pub(super) async fn ask_each(client: &Client) -> Result<Vec<Node>, Failure> {
+pub(super) async fn query_each(client: &Client) -> Result<Vec<NodeHealth>, CliError> {
     let asked: Vec<_> = (0..client.addresses().len())
         .map(|index| {
-            let node = client.pinned(index).with_deadline(PATIENCE);
+            let node = client.pinned(index).with_deadline(REQUEST_TIMEOUT);
             tokio::spawn(async move { node.health().await })
         })
         .collect();
     let mut nodes = Vec::new();
     for (address, answer) in client.addresses().iter().zip(asked) {
-        let (health, failure) = match answer.await.map_err(Failure::local)? {
+        let (health, failure) = match answer.await.map_err(CliError::local)? {
             Ok(health) => (Some(health), None),
             Err(failure) => (None, Some(failure)),
         };
         let error = failure.as_ref().map(ToString::to_string);
-        nodes.push(Node { address: address.clone(), health, error, failure });
+        nodes.push(NodeHealth { address: address.clone(), health, error, failure });
     }
     Ok(nodes)
 }
 
 /// Queries the cluster members that were not reached through the `--addr` list.
-pub(super) async fn ask_others(
-    asked: &[Node],
+pub(super) async fn query_others(
+    asked: &[NodeHealth],
     cluster: &ClusterStatus,
-    global: &Global,
-) -> Result<Vec<Node>, Failure> {
+    global: &GlobalOptions,
+) -> Result<Vec<NodeHealth>, CliError> {
     let ids: Vec<_> = asked.iter().filter_map(|node| node.health.as_ref()?.node_id).collect();
     let addresses: Vec<String> = cluster
         .nodes
@@ -60,12 +60,12 @@ pub(super) async fn ask_others(
     if addresses.is_empty() {
         return Ok(Vec::new());
     }
-    ask_each(&Global { addresses, ..global.clone() }.client()?).await
+    query_each(&GlobalOptions { addresses, ..global.clone() }.client()?).await
 }
 
 /// Picks the best node to query: the leader, else one that knows the leader, else any that
 /// responds.
-pub(super) fn first_to_ask(nodes: &[Node]) -> Option<usize> {
+pub(super) fn best_node(nodes: &[NodeHealth]) -> Option<usize> {
     let rank = |health: &Health| match (health.role, health.leader) {
         (Some(Role::Leader | Role::Caretaker), _) => 0,
         (_, Some(_)) => 1,
@@ -77,7 +77,7 @@ pub(super) fn first_to_ask(nodes: &[Node]) -> Option<usize> {
 }
 
 /// Builds the error to report when no node responds.
-pub(super) fn unreachable(nodes: &[Node]) -> Error {
+pub(super) fn unreachable(nodes: &[NodeHealth]) -> Error {
     let failures = nodes.iter().filter_map(|node| node.failure.as_ref());
     let tried = failures.flat_map(|failure| {
         if let Error::Unreachable { tried, .. } = failure {
@@ -89,15 +89,15 @@ pub(super) fn unreachable(nodes: &[Node]) -> Error {
     Error::Unreachable { tried: tried.collect(), maybe_done: false }
 }
 
-pub(super) fn table(nodes: &[Node]) -> Table {
+pub(super) fn table(nodes: &[NodeHealth]) -> Table {
     let table = rows(
         ["ADDRESS", "NODE", "PHASE", "ROLE", "LEADER", "HSM", "VERSION"],
-        nodes.iter().map(Node::row),
+        nodes.iter().map(NodeHealth::row),
     );
-    table.spare(["VERSION", "LEADER", "HSM"])
+    table.droppable(["VERSION", "LEADER", "HSM"])
 }
 
-impl Node {
+impl NodeHealth {
     fn row(&self) -> [String; 7] {
         let address = self.address.clone();
         let Some(health) = &self.health else {
@@ -122,7 +122,7 @@ mod tests {
 
     use super::*;
 
-    fn node(answers: Option<(Role, Option<wire::NodeId>)>) -> Node {
+    fn node(answers: Option<(Role, Option<wire::NodeId>)>) -> NodeHealth {
         let health = answers.map(|(role, leader)| Health {
             node_id: Some(1),
             phase: Phase::Serving,
@@ -133,7 +133,7 @@ mod tests {
             removed: false,
             version: "0".to_owned(),
         });
-        Node { address: "https://kms-1:8443".to_owned(), health, error: None, failure: None }
+        NodeHealth { address: "https://kms-1:8443".to_owned(), health, error: None, failure: None }
     }
 
     #[test]
@@ -141,9 +141,9 @@ mod tests {
         let (silent, lost) = (|| node(None), || node(Some((Role::Follower, None))));
         let follower = || node(Some((Role::Follower, Some(3))));
         let leader = || node(Some((Role::Leader, Some(3))));
-        assert_eq!(first_to_ask(&[silent(), silent()]), None);
-        assert_eq!(first_to_ask(&[silent(), lost()]), Some(1));
-        assert_eq!(first_to_ask(&[silent(), lost(), follower()]), Some(2));
-        assert_eq!(first_to_ask(&[silent(), follower(), leader()]), Some(2));
+        assert_eq!(best_node(&[silent(), silent()]), None);
+        assert_eq!(best_node(&[silent(), lost()]), Some(1));
+        assert_eq!(best_node(&[silent(), lost(), follower()]), Some(2));
+        assert_eq!(best_node(&[silent(), follower(), leader()]), Some(2));
     }
 }

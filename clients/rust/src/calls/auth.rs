@@ -13,12 +13,12 @@ impl Client {
     /// that gets no response is retried, which may leave an unused session. Machine logins are not
     /// retried, because the secret may be single-use.
     pub async fn login(&self, body: &Login) -> Result<Answered<Session>, Error> {
-        self.without_token().answered(login_request(body)).await
+        self.without_token().value_with_head(login_request(body)).await
     }
 
     /// Ends the session that this client uses.
     pub async fn logout(&self) -> Result<(), Error> {
-        self.do_it::<()>("/v1/auth/logout", None).await
+        self.change_without_result::<()>("/v1/auth/logout", None).await
     }
 
     /// Returns the caller's identity and role bindings.
@@ -33,11 +33,11 @@ impl Client {
 
     /// Revokes the credentials and sessions issued to a principal so far.
     pub async fn revoke_principal(&self, body: &RevokePrincipal) -> Result<(), Error> {
-        self.do_it("/v1/principals/revoke", Some(body)).await
+        self.change_without_result("/v1/principals/revoke", Some(body)).await
     }
 
     /// Blocks a single JWT or certificate, identified by its digest.
     pub async fn refuse_credential(&self, body: &RefuseCredential) -> Result<(), Error> {
-        self.do_it("/v1/credentials/refuse", Some(body)).await
+        self.change_without_result("/v1/credentials/refuse", Some(body)).await
     }
 }

@@ -13,7 +13,7 @@ impl Client {
         place: &Place,
         body: &CreateBinding,
     ) -> Result<Binding, Error> {
-        self.value(self.posting(path(place)?, body)).await
+        self.value(self.post_request(path(place)?, body)).await
     }
 
     /// Lists all role bindings in a scope, optionally filtered by subject or role.
@@ -33,7 +33,7 @@ impl Client {
         if let Some(role) = role {
             request = request.query("role", role);
         }
-        self.all(request, |page: Bindings| (page.bindings, page.next_page_token))
+        self.all_pages(request, |page: Bindings| (page.bindings, page.next_page_token))
     }
 
     pub async fn delete_binding(&self, place: &Place, id: &str) -> Result<(), Error> {

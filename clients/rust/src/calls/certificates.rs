@@ -2,25 +2,25 @@
 
 use wire::{Certificate, CertificateRequest, Certificates, Csr, CsrRequest, Page, SelfSigned};
 
-use super::{Call, key_path, using, with_page};
+use super::{Call, key_operation, key_path, with_page};
 use crate::{Client, Request};
 
 impl Client {
     /// Creates a certificate signing request, signed by `key`.
     pub fn csr(&self, key: &str, body: &CsrRequest) -> Call<'_, Csr> {
-        self.value(using(key, "/csr", body))
+        self.value(key_operation(key, "/csr", body))
     }
 
     /// Creates a self-signed certificate for `key`. The cluster does not store it.
     pub fn self_signed_certificate(&self, key: &str, body: SelfSigned) -> Call<'_, Certificate> {
         let body = CertificateRequest { self_signed: Some(body), pem: None };
-        self.value(using(key, "/certificates", &body))
+        self.value(key_operation(key, "/certificates", &body))
     }
 
     /// Stores a certificate chain with the key version that matches its first certificate.
     pub fn store_certificate(&self, key: &str, pem: String) -> Call<'_, Certificate> {
         let body = CertificateRequest { self_signed: None, pem: Some(pem) };
-        self.value(self.posting(key_path(key, "/certificates"), &body))
+        self.value(self.post_request(key_path(key, "/certificates"), &body))
     }
 
     /// Lists all certificate chains stored with a key.

@@ -16,7 +16,8 @@ impl Client {
     /// Returns one node's health, even if it is not serving. Queries the pinned node, or else the
     /// one that responded last.
     pub async fn health(&self) -> Result<Health, Error> {
-        let node = self.pinned(self.pinned.unwrap_or_else(|| self.good.load(Ordering::Relaxed)));
+        let node =
+            self.pinned(self.pinned.unwrap_or_else(|| self.preferred_node.load(Ordering::Relaxed)));
         let mut response = node.send(Request::get("/v1/sys/health")).await?;
         if response.problem().is_none() {
             response.status = StatusCode::OK;
@@ -60,12 +61,12 @@ impl Client {
 
     /// Prevents a node from becoming leader.
     pub async fn cordon(&self, node: NodeId) -> Result<(), Error> {
-        self.do_it::<()>(&format!("/v1/cluster/nodes/{node}/cordon"), None).await
+        self.change_without_result::<()>(&format!("/v1/cluster/nodes/{node}/cordon"), None).await
     }
 
     /// Allows a cordoned node to become leader again.
     pub async fn uncordon(&self, node: NodeId) -> Result<(), Error> {
-        self.do_it::<()>(&format!("/v1/cluster/nodes/{node}/uncordon"), None).await
+        self.change_without_result::<()>(&format!("/v1/cluster/nodes/{node}/uncordon"), None).await
     }
 
     /// Starts a rotation of the key-encryption key.
@@ -84,7 +85,7 @@ impl Client {
     }
 
     pub async fn update_settings(&self, patch: &SettingsPatch) -> Result<Settings, Error> {
-        let request = self.changing(Method::PATCH, "/v1/cluster/settings")?.json(patch)?;
+        let request = self.change_request(Method::PATCH, "/v1/cluster/settings")?.json(patch)?;
         Ok(self.call(request).await?.value)
     }
 }

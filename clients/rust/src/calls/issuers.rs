@@ -10,13 +10,13 @@ use crate::request::encode;
 use crate::{Client, Error, Request};
 
 /// The minimum attempt timeout for calls in which the leader fetches an issuer's signing keys.
-const FETCHING: Duration = Duration::from_secs(25);
+const KEY_FETCH_TIMEOUT: Duration = Duration::from_secs(25);
 
 impl Client {
     /// Creates or replaces an issuer. Failure to fetch its keys is not an error: check
     /// `keys_state`.
     pub async fn put_issuer(&self, name: &str, body: &PutIssuer) -> Result<Issuer, Error> {
-        self.fetching().value(self.putting(path(name, ""), body)).await
+        self.with_key_fetch_timeout().value(self.put_request(path(name, ""), body)).await
     }
 
     /// As [`Self::put_issuer`], with further settings.
@@ -26,8 +26,8 @@ impl Client {
         base: &PutIssuer,
         options: IssuerOptions,
     ) -> Result<Issuer, Error> {
-        let request = self.putting(path(name, ""), &Extended { base, extension: options });
-        self.fetching().value(request).await
+        let request = self.put_request(path(name, ""), &Extended { base, extension: options });
+        self.with_key_fetch_timeout().value(request).await
     }
 
     /// Whether the issuer accepts a JWT or certificate. A rejection is not an error: see `reason`.
@@ -36,12 +36,14 @@ impl Client {
         issuer: &str,
         body: &CheckCredential,
     ) -> Result<CredentialCheck, Error> {
-        self.fetching().value(Request::usage(path(issuer, "/check")).json(body)).await
+        self.with_key_fetch_timeout().value(Request::usage(path(issuer, "/check")).json(body)).await
     }
 
     /// Lists all issuers.
     pub fn issuers(&self) -> Call<'_, Vec<Issuer>> {
-        self.all(Request::get("/v1/issuers"), |page: Issuers| (page.issuers, page.next_page_token))
+        self.all_pages(Request::get("/v1/issuers"), |page: Issuers| {
+            (page.issuers, page.next_page_token)
+        })
     }
 
     pub fn issuer(&self, name: &str) -> Call<'_, Issuer> {
@@ -54,11 +56,13 @@ impl Client {
 
     /// Makes the cluster fetch the issuer's signing keys now.
     pub async fn refresh_issuer(&self, name: &str) -> Result<Issuer, Error> {
-        self.fetching().value(self.changing(Method::POST, path(name, "/refresh"))).await
+        self.with_key_fetch_timeout()
+            .value(self.change_request(Method::POST, path(name, "/refresh")))
+            .await
     }
 
-    fn fetching(&self) -> Self {
-        Self { attempt_timeout: self.attempt_timeout.max(FETCHING), ..self.clone() }
+    fn with_key_fetch_timeout(&self) -> Self {
+        Self { attempt_timeout: self.attempt_timeout.max(KEY_FETCH_TIMEOUT), ..self.clone() }
     }
 }
 

@@ -20,7 +20,11 @@ impl Client {
     /// Attaches an operator-signed grant to a join token, so that nodes can join without individual
     /// approval.
     pub async fn grant_joins(&self, token: &str, body: &GrantJoins) -> Result<(), Error> {
-        self.do_it(&format!("/v1/cluster/join-tokens/{}/grant", encode(token)), Some(body)).await
+        self.change_without_result(
+            &format!("/v1/cluster/join-tokens/{}/grant", encode(token)),
+            Some(body),
+        )
+        .await
     }
 
     pub async fn revoke_join_token(&self, id: &str) -> Result<(), Error> {
@@ -35,6 +39,10 @@ impl Client {
 
     /// Approves a join request with operator signatures.
     pub async fn approve(&self, join: &str, body: &Approve) -> Result<(), Error> {
-        self.do_it(&format!("/v1/cluster/joins/{}/approve", encode(join)), Some(body)).await
+        self.change_without_result(
+            &format!("/v1/cluster/joins/{}/approve", encode(join)),
+            Some(body),
+        )
+        .await
     }
 }

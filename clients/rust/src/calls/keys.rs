@@ -80,7 +80,7 @@ impl Client {
     }
 
     pub async fn update_key(&self, name: &str, patch: &UpdateKey) -> Result<Key, Error> {
-        let request = self.changing(Method::PATCH, key_path(name, ""))?.json(patch)?;
+        let request = self.change_request(Method::PATCH, key_path(name, ""))?.json(patch)?;
         Ok(self.call(request).await?.value)
     }
 

@@ -8,50 +8,50 @@ use crate::Client;
 
 impl Client {
     pub fn activate_key(&self, name: &str) -> Call<'_, Key> {
-        self.value(self.changing(Method::POST, key_path(name, "/activate")))
+        self.value(self.change_request(Method::POST, key_path(name, "/activate")))
     }
 
     /// Restricts a key to decrypting and verifying, until [`Client::enable_key`] is called.
     pub fn suspend_key(&self, name: &str) -> Call<'_, Key> {
-        self.value(self.changing(Method::POST, key_path(name, "/suspend")))
+        self.value(self.change_request(Method::POST, key_path(name, "/suspend")))
     }
 
     /// Permanently restricts a key to decrypting and verifying.
     pub fn deactivate_key(&self, name: &str) -> Call<'_, Key> {
-        self.value(self.changing(Method::POST, key_path(name, "/deactivate")))
+        self.value(self.change_request(Method::POST, key_path(name, "/deactivate")))
     }
 
     /// Marks a key as compromised. This cannot be undone.
     pub fn compromise_key(&self, name: &str, body: &CompromiseRequest) -> Call<'_, Key> {
-        self.value(self.posting(key_path(name, "/compromise"), body))
+        self.value(self.post_request(key_path(name, "/compromise"), body))
     }
 
     /// Accepts the risk to a key from all lost HSMs, restores and recoveries so far, so that it is
     /// no longer reported.
     pub fn accept_exposure(&self, name: &str, body: &AcceptExposure) -> Call<'_, Key> {
-        self.value(self.posting(key_path(name, "/accept-exposure"), body))
+        self.value(self.post_request(key_path(name, "/accept-exposure"), body))
     }
 
     /// Adds a version without making it primary. [`Client::set_primary`] completes the rotation.
     pub fn stage_version(&self, name: &str) -> Call<'_, Key> {
-        self.value(self.posting(key_path(name, "/rotate"), &RotateKey { stage: true }))
+        self.value(self.post_request(key_path(name, "/rotate"), &RotateKey { stage: true }))
     }
 
     /// Selects the key version used to encrypt and sign.
     pub fn set_primary(&self, name: &str, version: u32) -> Call<'_, Key> {
-        self.value(self.posting(key_path(name, "/primary"), &SetPrimary { version }))
+        self.value(self.post_request(key_path(name, "/primary"), &SetPrimary { version }))
     }
 
     pub fn activate_version(&self, name: &str, version: u32) -> Call<'_, Version> {
-        self.value(self.changing(Method::POST, version_path(name, version, "activate")))
+        self.value(self.change_request(Method::POST, version_path(name, version, "activate")))
     }
 
     pub fn suspend_version(&self, name: &str, version: u32) -> Call<'_, Version> {
-        self.value(self.changing(Method::POST, version_path(name, version, "suspend")))
+        self.value(self.change_request(Method::POST, version_path(name, version, "suspend")))
     }
 
     pub fn deactivate_version(&self, name: &str, version: u32) -> Call<'_, Version> {
-        self.value(self.changing(Method::POST, version_path(name, version, "deactivate")))
+        self.value(self.change_request(Method::POST, version_path(name, version, "deactivate")))
     }
 
     pub fn compromise_version(
@@ -60,6 +60,6 @@ impl Client {
         version: u32,
         body: &CompromiseRequest,
     ) -> Call<'_, Version> {
-        self.value(self.posting(version_path(name, version, "compromise"), body))
+        self.value(self.post_request(version_path(name, version, "compromise"), body))
     }
 }

@@ -11,12 +11,14 @@ const MACHINES: &str = "/v1/machines";
 
 impl Client {
     pub fn create_machine(&self, body: &CreateMachine) -> Call<'_, Machine> {
-        self.value(self.posting(MACHINES.to_owned(), body))
+        self.value(self.post_request(MACHINES.to_owned(), body))
     }
 
     /// Lists all machines, without their secrets.
     pub fn machines(&self) -> Call<'_, Vec<Machine>> {
-        self.all(Request::get(MACHINES), |page: Machines| (page.machines, page.next_page_token))
+        self.all_pages(Request::get(MACHINES), |page: Machines| {
+            (page.machines, page.next_page_token)
+        })
     }
 
     pub fn machine(&self, machine: &str) -> Call<'_, Machine> {
@@ -33,7 +35,7 @@ impl Client {
         machine: &str,
         body: &CreateMachineSecret,
     ) -> Call<'_, Answered<CreatedMachineSecret>> {
-        self.answered(self.posting(path(machine, "/secrets"), body))
+        self.value_with_head(self.post_request(path(machine, "/secrets"), body))
     }
 
     pub async fn revoke_machine_secret(&self, machine: &str, id: &str) -> Result<(), Error> {

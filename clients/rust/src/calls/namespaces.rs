@@ -11,13 +11,13 @@ const NAMESPACES: &str = "/v1/namespaces";
 
 impl Client {
     pub fn create_namespace(&self, body: &CreateNamespace) -> Call<'_, Namespace> {
-        self.value(self.posting(NAMESPACES.to_owned(), body))
+        self.value(self.post_request(NAMESPACES.to_owned(), body))
     }
 
     /// Lists all namespaces that the caller may see.
     pub fn namespaces(&self) -> Call<'_, Vec<Namespace>> {
         let request = Request::get(NAMESPACES);
-        self.all(request, |page: Namespaces| (page.namespaces, page.next_page_token))
+        self.all_pages(request, |page: Namespaces| (page.namespaces, page.next_page_token))
     }
 
     pub fn namespace(&self, name: &str) -> Call<'_, Namespace> {
@@ -25,7 +25,7 @@ impl Client {
     }
 
     pub fn update_namespace(&self, name: &str, patch: &UpdateNamespace) -> Call<'_, Namespace> {
-        self.value(self.changing(Method::PATCH, path(name, "")).and_then(|it| it.json(patch)))
+        self.value(self.change_request(Method::PATCH, path(name, "")).and_then(|it| it.json(patch)))
     }
 
     /// Deletes an empty namespace. Its name cannot be reused.
@@ -35,12 +35,12 @@ impl Client {
 
     /// Blocks all key operations and changes in a namespace. Reading and revoking still work.
     pub fn freeze_namespace(&self, name: &str) -> Call<'_, Namespace> {
-        self.value(self.changing(Method::POST, path(name, "/freeze")))
+        self.value(self.change_request(Method::POST, path(name, "/freeze")))
     }
 
     /// Puts a frozen namespace back into service.
     pub fn thaw_namespace(&self, name: &str) -> Call<'_, Namespace> {
-        self.value(self.changing(Method::POST, path(name, "/thaw")))
+        self.value(self.change_request(Method::POST, path(name, "/thaw")))
     }
 }
 

@@ -15,7 +15,7 @@ impl Client {
     /// Creates or replaces a policy. An `invalid_policy` problem gives the source positions in
     /// `errors`.
     pub fn put_policy(&self, place: &Place, id: &str, body: &PutPolicy) -> Call<'_, Policy> {
-        self.value(self.putting(self.policy_path(place, id), body))
+        self.value(self.put_request(self.policy_path(place, id), body))
     }
 
     pub fn policy(&self, place: &Place, id: &str) -> Call<'_, Policy> {
@@ -25,7 +25,7 @@ impl Client {
     /// Lists all policies in a scope.
     pub fn policies(&self, place: &Place) -> Call<'_, Vec<Policy>> {
         let request = Request::get(place.path("/policies"));
-        self.all(request, |page: Policies| (page.policies, page.next_page_token))
+        self.all_pages(request, |page: Policies| (page.policies, page.next_page_token))
     }
 
     pub async fn delete_policy(&self, place: &Place, id: &str) -> Result<(), Error> {

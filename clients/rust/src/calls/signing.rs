@@ -5,12 +5,12 @@ use wire::{
     Verify, VerifyMac,
 };
 
-use super::{Call, Results, key_path, using};
+use super::{Call, Results, key_operation, key_path};
 use crate::{Client, Request};
 
 impl Client {
     pub fn sign(&self, key: &str, item: &Sign) -> Call<'_, Signature> {
-        self.value(using(key, "/sign", item))
+        self.value(key_operation(key, "/sign", item))
     }
 
     pub fn sign_batch(&self, key: &str, batch: Vec<Sign>) -> Call<'_, Results<Signature>> {
@@ -20,7 +20,7 @@ impl Client {
 
     /// Signs with the version that [`Sign::with_version`] chose.
     pub fn sign_with(&self, key: &str, item: &SignRequest) -> Call<'_, Signature> {
-        self.value(using(key, "/sign", item))
+        self.value(key_operation(key, "/sign", item))
     }
 
     /// Signs a batch in which each item may choose its version.
@@ -35,7 +35,7 @@ impl Client {
 
     /// Verifies a signature. An invalid signature is not an error: check [`Verified::valid`].
     pub fn verify(&self, key: &str, item: &Verify) -> Call<'_, Verified> {
-        self.value(using(key, "/verify", item))
+        self.value(key_operation(key, "/verify", item))
     }
 
     pub fn verify_batch(&self, key: &str, batch: Vec<Verify>) -> Call<'_, Results<Verified>> {
@@ -44,7 +44,7 @@ impl Client {
     }
 
     pub fn mac(&self, key: &str, item: &MakeMac) -> Call<'_, Mac> {
-        self.value(using(key, "/mac", item))
+        self.value(key_operation(key, "/mac", item))
     }
 
     pub fn mac_batch(&self, key: &str, batch: Vec<MakeMac>) -> Call<'_, Results<Mac>> {
@@ -54,7 +54,7 @@ impl Client {
 
     /// Verifies a MAC. An invalid MAC is not an error: check [`Verified::valid`].
     pub fn verify_mac(&self, key: &str, item: &VerifyMac) -> Call<'_, Verified> {
-        self.value(using(key, "/verify-mac", item))
+        self.value(key_operation(key, "/verify-mac", item))
     }
 
     pub fn verify_mac_batch(

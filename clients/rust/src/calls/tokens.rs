@@ -19,16 +19,16 @@ impl Client {
 
     /// Lists all tokens, fetching every page.
     pub async fn all_tokens(&self) -> Result<Vec<Token>, Error> {
-        self.all(Request::get("/v1/tokens"), open).await
+        self.all_pages(Request::get("/v1/tokens"), split_page).await
     }
 
     /// Lists all login sessions.
     pub fn sessions(&self) -> Call<'_, Vec<Token>> {
-        self.all(Request::get("/v1/tokens").query("kind", TokenKind::Session), open)
+        self.all_pages(Request::get("/v1/tokens").query("kind", TokenKind::Session), split_page)
     }
 
     pub fn renew_token(&self, id: &str, body: &RenewToken) -> Call<'_, Token> {
-        self.value(self.posting(format!("/v1/tokens/{}/renew", encode(id)), body))
+        self.value(self.post_request(format!("/v1/tokens/{}/renew", encode(id)), body))
     }
 
     /// Revokes a token or a login session.
@@ -37,6 +37,6 @@ impl Client {
     }
 }
 
-fn open(page: Tokens) -> (Vec<Token>, Option<String>) {
+fn split_page(page: Tokens) -> (Vec<Token>, Option<String>) {
     (page.tokens, page.next_page_token)
 }

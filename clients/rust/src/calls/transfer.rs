@@ -5,16 +5,16 @@ use wire::{
     KeyBackup, KeyBackupRequest, KeyMaterial, RestoreKey, Unwrap, Wrap, Wrapped,
 };
 
-use super::{Call, key_path, using};
+use super::{Call, key_operation, key_path};
 use crate::{Answered, Client, Request};
 
 impl Client {
     pub fn wrap_key(&self, key: &str, body: &Wrap) -> Call<'_, Wrapped> {
-        self.value(using(key, "/wrap", body))
+        self.value(key_operation(key, "/wrap", body))
     }
 
     pub fn unwrap_key(&self, key: &str, body: &Unwrap) -> Call<'_, Answered<KeyMaterial>> {
-        self.answered(using(key, "/unwrap", body))
+        self.value_with_head(key_operation(key, "/unwrap", body))
     }
 
     /// Returns a single-use public key with which to encrypt key material for import.
@@ -23,23 +23,23 @@ impl Client {
         name: &str,
         body: &ImportParametersRequest,
     ) -> Call<'_, ImportParameters> {
-        self.value(self.posting(key_path(name, "/import-parameters"), body))
+        self.value(self.post_request(key_path(name, "/import-parameters"), body))
     }
 
     pub fn import_key(&self, name: &str, body: &Import) -> Call<'_, Key> {
-        self.value(self.posting(key_path(name, "/import"), body))
+        self.value(self.post_request(key_path(name, "/import"), body))
     }
 
     pub fn export_key(&self, name: &str, body: &ExportRequest) -> Call<'_, Answered<KeyMaterial>> {
-        self.answered(using(name, "/export", body))
+        self.value_with_head(key_operation(name, "/export", body))
     }
 
     pub fn backup_key(&self, name: &str, body: &KeyBackupRequest) -> Call<'_, KeyBackup> {
-        self.value(using(name, "/backup", body))
+        self.value(key_operation(name, "/backup", body))
     }
 
     pub fn restore_key(&self, body: &RestoreKey) -> Call<'_, Key> {
-        self.value(self.posting("/v1/keys/restore".to_owned(), body))
+        self.value(self.post_request("/v1/keys/restore".to_owned(), body))
     }
 
     /// Returns the public key that an unrelated cluster needs to back up a key for this one.

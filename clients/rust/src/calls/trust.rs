@@ -14,7 +14,7 @@ impl Client {
     }
 
     pub async fn rotate_operators(&self, body: &RotateOperators) -> Result<(), Error> {
-        self.do_it("/v1/cluster/operators", Some(body)).await
+        self.change_without_result("/v1/cluster/operators", Some(body)).await
     }
 
     /// The certificates that callers must trust when the cluster's CA issues the nodes' certificates.
@@ -23,7 +23,7 @@ impl Client {
     }
 
     pub async fn rotate_ca(&self, after: Option<Span>) -> Result<(), Error> {
-        self.do_it("/v1/cluster/rotate-ca", Some(&RotateCa { after })).await
+        self.change_without_result("/v1/cluster/rotate-ca", Some(&RotateCa { after })).await
     }
 
     /// Finishes a CA rotation by ending trust in the previous CA.

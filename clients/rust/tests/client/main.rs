@@ -22,13 +22,13 @@ use wire::{Code, CreateKey, Problem};
 
 /// A mock node's reaction to one request. The last entry of a script repeats forever.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Does {
+enum MockReply {
     Health,
     Problem(Code),
     /// A proxy in front of the node responds with this status.
     Proxy(u16),
     /// Responds with the 429 that follows many failed authentications.
-    Shuns,
+    AuthThrottled,
     Keys,
     /// Returns a one-hour session whose token is `s` followed by the request number.
     Session,
@@ -38,7 +38,7 @@ enum Does {
 }
 
 #[derive(Clone, Debug)]
-struct Seen {
+struct RecordedRequest {
     /// The sequence number of the TCP connection that carried the request.
     connection: usize,
     method: Method,
@@ -47,25 +47,25 @@ struct Seen {
     body: Bytes,
 }
 
-struct Node {
+struct MockNode {
     address: String,
     ca: String,
-    seen: Arc<Mutex<Vec<Seen>>>,
+    seen: Arc<Mutex<Vec<RecordedRequest>>>,
     task: JoinHandle<()>,
 }
 
-impl Drop for Node {
+impl Drop for MockNode {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl Node {
-    async fn start(script: &[Does]) -> Self {
+impl MockNode {
+    async fn start(script: &[MockReply]) -> Self {
         Self::verifying(script, Arc::new(rustls::server::NoClientAuth)).await
     }
 
-    async fn verifying(script: &[Does], clients: Arc<dyn ClientCertVerifier>) -> Self {
+    async fn verifying(script: &[MockReply], clients: Arc<dyn ClientCertVerifier>) -> Self {
         let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
         let key = rustls_pki_types::PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
         let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(
@@ -100,14 +100,14 @@ impl Node {
         Self { address, ca: made.cert.pem(), seen, task }
     }
 
-    fn seen(&self) -> Vec<Seen> {
+    fn seen(&self) -> Vec<RecordedRequest> {
         self.seen.lock().unwrap().clone()
     }
 }
 
 async fn answer(
-    script: Vec<Does>,
-    record: Arc<Mutex<Vec<Seen>>>,
+    script: Vec<MockReply>,
+    record: Arc<Mutex<Vec<RecordedRequest>>>,
     connection: usize,
     request: http::Request<Incoming>,
 ) -> Result<http::Response<Full<Bytes>>, std::io::Error> {
@@ -116,11 +116,17 @@ async fn answer(
     let nth = {
         let mut record = record.lock().unwrap();
         let path = head.uri.path_and_query().unwrap().to_string();
-        record.push(Seen { connection, method: head.method, path, headers: head.headers, body });
+        record.push(RecordedRequest {
+            connection,
+            method: head.method,
+            path,
+            headers: head.headers,
+            body,
+        });
         record.len() - 1
     };
     let does = script[nth.min(script.len() - 1)];
-    if let Does::Proxy(status) = does {
+    if let MockReply::Proxy(status) = does {
         let response = http::Response::builder().status(status);
         return response.body(Full::new("<html>".into())).map_err(std::io::Error::other);
     }
@@ -132,32 +138,32 @@ async fn answer(
         response.status(status).body(Full::new(Bytes::from(body))).map_err(std::io::Error::other)
     };
     match does {
-        Does::Proxy(_) => unreachable!("answered above"),
-        Does::Health => json(
+        MockReply::Proxy(_) => unreachable!("answered above"),
+        MockReply::Health => json(
             503,
             r#"{"node_id":7,"phase":"recovering","role":null,"leader":null,
                 "hsm":{"kind":"embedded","state":"healthy"},"version":"0"}"#
                 .to_owned(),
         ),
-        Does::Problem(code) => {
+        MockReply::Problem(code) => {
             json(code.status(), serde_json::to_string(&Problem::new(code)).unwrap())
         }
-        Does::Shuns => {
+        MockReply::AuthThrottled => {
             let mut refusal =
                 json(429, serde_json::to_string(&Problem::new(Code::RateLimited)).unwrap())?;
             refusal.headers_mut().insert("www-authenticate", "Bearer".parse().unwrap());
             refusal.headers_mut().insert("retry-after", u64::MAX.into());
             Ok(refusal)
         }
-        Does::Keys => json(200, r#"{"keys":[]}"#.to_owned()),
-        Does::Session => {
+        MockReply::Keys => json(200, r#"{"keys":[]}"#.to_owned()),
+        MockReply::Session => {
             let end = wire::Time(wire::Time::now().0 + 3_600_000);
             let rest = r#""id":"s","principal":"p","groups":[]"#;
             json(200, format!(r#"{{"token":"s{nth}","expires_at":"{end}",{rest}}}"#))
         }
-        Does::Nonsense => json(200, "<html>".to_owned()),
-        Does::HangUp => Err(std::io::Error::other("hangs up")),
-        Does::Hang => {
+        MockReply::Nonsense => json(200, "<html>".to_owned()),
+        MockReply::HangUp => Err(std::io::Error::other("hangs up")),
+        MockReply::Hang => {
             std::future::pending::<Infallible>().await;
             unreachable!("pending never ends")
         }
@@ -165,12 +171,12 @@ async fn answer(
 }
 
 /// Returns a local address with no listener.
-async fn nobody() -> String {
+async fn unused_address() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     listener.local_addr().unwrap().to_string()
 }
 
-fn client(nodes: &[&Node], before: &[String]) -> Client {
+fn client(nodes: &[&MockNode], before: &[String]) -> Client {
     let ca: String = nodes.iter().map(|node| node.ca.as_str()).collect();
     let addresses = before.iter().cloned().chain(nodes.iter().map(|node| node.address.clone()));
     Client::builder(addresses)
@@ -184,9 +190,11 @@ fn client(nodes: &[&Node], before: &[String]) -> Client {
 
 #[tokio::test]
 async fn it_finds_the_live_node_and_stays_with_it() {
-    let (sick, well) =
-        (Node::start(&[Does::Problem(Code::NoLeader)]).await, Node::start(&[Does::Keys]).await);
-    let client = client(&[&sick, &well], &[nobody().await]);
+    let (sick, well) = (
+        MockNode::start(&[MockReply::Problem(Code::NoLeader)]).await,
+        MockNode::start(&[MockReply::Keys]).await,
+    );
+    let client = client(&[&sick, &well], &[unused_address().await]);
     let started = Instant::now();
     for _ in 0..3 {
         let answered = client.call::<wire::Keys>(Request::get("/v1/keys")).await.unwrap();
@@ -205,7 +213,7 @@ async fn it_finds_the_live_node_and_stays_with_it() {
 #[tokio::test]
 async fn a_node_that_is_stopped_costs_little_time_and_nothing_else() {
     let stopped = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let well = Node::start(&[Does::Keys]).await;
+    let well = MockNode::start(&[MockReply::Keys]).await;
     let client = Client::builder([stopped.local_addr().unwrap().to_string(), well.address.clone()])
         .ca_pem(well.ca.as_str())
         .connect_timeout(Duration::from_millis(200))
@@ -220,8 +228,8 @@ async fn a_node_that_is_stopped_costs_little_time_and_nothing_else() {
 }
 
 #[tokio::test]
-async fn silence_does_not_hide_what_a_node_said_before() {
-    let node = Node::start(&[Does::Problem(Code::NoLeader), Does::Hang]).await;
+async fn timeout_does_not_hide_an_earlier_error() {
+    let node = MockNode::start(&[MockReply::Problem(Code::NoLeader), MockReply::Hang]).await;
     let client = client(&[&node], &[]).with_deadline(Duration::from_millis(700));
     assert_eq!(client.key("a").await.unwrap_err().code(), Some(Code::NoLeader));
     assert!(node.seen().len() > 1);
@@ -229,15 +237,15 @@ async fn silence_does_not_hide_what_a_node_said_before() {
 
 /// Behind a load balancer, only a new connection can reach a different node.
 #[tokio::test]
-async fn who_is_sent_elsewhere_takes_another_connection() {
-    let node = Node::start(&[
-        Does::Keys,
-        Does::Keys,
-        Does::Problem(Code::NoLeader),
-        Does::Problem(Code::ShuttingDown),
-        Does::Hang,
-        Does::Problem(Code::HsmUnavailable),
-        Does::Keys,
+async fn retry_after_node_failure_uses_a_new_connection() {
+    let node = MockNode::start(&[
+        MockReply::Keys,
+        MockReply::Keys,
+        MockReply::Problem(Code::NoLeader),
+        MockReply::Problem(Code::ShuttingDown),
+        MockReply::Hang,
+        MockReply::Problem(Code::HsmUnavailable),
+        MockReply::Keys,
     ])
     .await;
     let client = client(&[&node], &[]);
@@ -249,13 +257,13 @@ async fn who_is_sent_elsewhere_takes_another_connection() {
 }
 
 #[tokio::test]
-async fn a_change_keeps_its_key_over_all_repeats() {
-    let node = Node::start(&[
-        Does::HangUp,
-        Does::Hang,
-        Does::Problem(Code::OutcomeUnknown),
-        Does::Problem(Code::NoLeader),
-        Does::Problem(Code::AlreadyExists),
+async fn retries_reuse_the_idempotency_key() {
+    let node = MockNode::start(&[
+        MockReply::HangUp,
+        MockReply::Hang,
+        MockReply::Problem(Code::OutcomeUnknown),
+        MockReply::Problem(Code::NoLeader),
+        MockReply::Problem(Code::AlreadyExists),
     ])
     .await;
     let body = CreateKey { name: "a".to_owned(), ..CreateKey::default() };
@@ -271,8 +279,8 @@ async fn a_change_keeps_its_key_over_all_repeats() {
 }
 
 #[tokio::test]
-async fn what_may_have_happened_is_not_called_refused() {
-    let node = Node::start(&[Does::HangUp, Does::Problem(Code::NoLeader)]).await;
+async fn possibly_applied_change_reports_outcome_unknown() {
+    let node = MockNode::start(&[MockReply::HangUp, MockReply::Problem(Code::NoLeader)]).await;
     let client = client(&[&node], &[]).with_deadline(Duration::from_millis(700));
     let error = client.rotate_key("a").await.unwrap_err();
     assert_eq!(error.code(), Some(Code::OutcomeUnknown));
@@ -282,7 +290,8 @@ async fn what_may_have_happened_is_not_called_refused() {
     assert_eq!(error.code(), Some(Code::NoLeader));
     assert!(error.is_definite());
     // The attempt whose response was lost may have revoked the caller's own token, causing the 401.
-    let node = Node::start(&[Does::HangUp, Does::Problem(Code::Unauthenticated)]).await;
+    let node =
+        MockNode::start(&[MockReply::HangUp, MockReply::Problem(Code::Unauthenticated)]).await;
     let client = crate::client(&[&node], &[]).with_deadline(Duration::from_millis(700));
     let error = client.revoke_token("00").await.unwrap_err();
     assert_eq!(error.code(), Some(Code::OutcomeUnknown));
@@ -291,28 +300,29 @@ async fn what_may_have_happened_is_not_called_refused() {
 /// If the connection breaks after the request was forwarded, Envoy returns 503 and nginx 502, so
 /// the outcome is unknown.
 #[tokio::test]
-async fn a_proxy_does_not_speak_for_the_node_behind_it() {
-    let brief = |node: &Node| client(&[node], &[]).with_deadline(Duration::from_millis(700));
+async fn proxy_error_leaves_the_outcome_unknown() {
+    let brief = |node: &MockNode| client(&[node], &[]).with_deadline(Duration::from_millis(700));
     for status in [502, 503, 504] {
-        let node = Node::start(&[Does::Proxy(status), Does::Problem(Code::NoLeader)]).await;
+        let node =
+            MockNode::start(&[MockReply::Proxy(status), MockReply::Problem(Code::NoLeader)]).await;
         let error = brief(&node).rotate_key("a").await.unwrap_err();
         assert_eq!(error.code(), Some(Code::OutcomeUnknown), "{status}");
         assert_eq!(brief(&node).key("a").await.unwrap_err().code(), Some(Code::NoLeader));
 
-        let node = Node::start(&[Does::Proxy(status), Does::Keys]).await;
+        let node = MockNode::start(&[MockReply::Proxy(status), MockReply::Keys]).await;
         let read: Result<serde_json::Value, _> =
             brief(&node).call(Request::get("/v1/keys")).await.map(|answer| answer.value);
         assert!(read.is_ok(), "{status}: a read is repeated: {read:?}");
 
-        let node = Node::start(&[Does::Proxy(status), Does::Keys]).await;
+        let node = MockNode::start(&[MockReply::Proxy(status), MockReply::Keys]).await;
         assert!(brief(&node).snapshot().await.is_err());
         assert_eq!(node.seen().len(), 1, "{status}: a snapshot would be made twice");
     }
 }
 
 #[tokio::test]
-async fn what_must_not_be_repeated_is_not() {
-    let node = Node::start(&[Does::HangUp, Does::Keys]).await;
+async fn non_retryable_request_is_sent_once() {
+    let node = MockNode::start(&[MockReply::HangUp, MockReply::Keys]).await;
     let client = client(&[&node], &[]);
     let request = Request::new(Method::POST, "/v1/keys", Repeat::Never);
     let error = client.send(request).await.unwrap_err();
@@ -322,8 +332,10 @@ async fn what_must_not_be_repeated_is_not() {
 
 #[tokio::test]
 async fn a_pinned_client_asks_once_and_only_there() {
-    let (sick, well) =
-        (Node::start(&[Does::Problem(Code::NoLeader)]).await, Node::start(&[Does::Health]).await);
+    let (sick, well) = (
+        MockNode::start(&[MockReply::Problem(Code::NoLeader)]).await,
+        MockNode::start(&[MockReply::Health]).await,
+    );
     let client = client(&[&sick, &well], &[]);
     let response = client.pinned(0).send(Request::get("/v1/keys")).await.unwrap();
     assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
@@ -337,16 +349,16 @@ async fn a_pinned_client_asks_once_and_only_there() {
 }
 
 #[tokio::test]
-async fn no_server_and_no_trust_are_told_apart_from_no() {
-    let here = Node::start(&[Does::Keys]).await;
-    let other = Node::start(&[Does::Keys]).await;
+async fn trust_connection_and_protocol_errors_are_distinct() {
+    let here = MockNode::start(&[MockReply::Keys]).await;
+    let other = MockNode::start(&[MockReply::Keys]).await;
     let started = Instant::now();
     let distrusting = Client::builder([&here.address]).ca_pem(other.ca.as_str()).build().unwrap();
     let error = distrusting.key("a").await.unwrap_err();
     assert!(error.to_string().contains("--cacert"), "{error}");
     assert!(started.elapsed() < Duration::from_secs(2), "a wrong certificate does not pass");
 
-    let alone = Client::builder([nobody().await])
+    let alone = Client::builder([unused_address().await])
         .ca_pem(other.ca.as_str())
         .deadline(Duration::from_millis(300))
         .build()
@@ -363,25 +375,29 @@ async fn no_server_and_no_trust_are_told_apart_from_no() {
         assert_eq!(tried.len(), 1, "the reason is told");
     }
 
-    let odd = Node::start(&[Does::Nonsense]).await;
+    let odd = MockNode::start(&[MockReply::Nonsense]).await;
     let error = client(&[&odd], &[]).key("a").await.unwrap_err();
     assert!(matches!(error, Error::Protocol { .. }), "{error}");
 }
 
 #[tokio::test]
-async fn a_wrong_credential_is_not_waited_out_but_a_rate_is() {
-    let (one, two) = (Node::start(&[Does::Shuns]).await, Node::start(&[Does::Shuns]).await);
+async fn rate_limit_is_retried_but_auth_throttling_is_not() {
+    let (one, two) = (
+        MockNode::start(&[MockReply::AuthThrottled]).await,
+        MockNode::start(&[MockReply::AuthThrottled]).await,
+    );
     let error = client(&[&one, &two], &[]).key("a").await.unwrap_err();
     assert_eq!(error.code(), Some(Code::RateLimited));
     assert_eq!((one.seen().len(), two.seen().len()), (1, 1));
 
-    let busy = Node::start(&[Does::Problem(Code::RateLimited), Does::Keys]).await;
+    let busy = MockNode::start(&[MockReply::Problem(Code::RateLimited), MockReply::Keys]).await;
     client(&[&busy], &[]).call::<wire::Keys>(Request::get("/v1/keys")).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_login_shows_no_token_and_spends_a_secret_once() {
-    let node = Node::start(&[Does::HangUp, Does::Problem(Code::Unauthenticated)]).await;
+    let node =
+        MockNode::start(&[MockReply::HangUp, MockReply::Problem(Code::Unauthenticated)]).await;
     let login = r#"{"method": "machine", "secret": "srm.1.x"}"#;
     let error = client(&[&node], &[]).login(&serde_json::from_str(login).unwrap()).await;
     assert!(!error.unwrap_err().is_definite());
@@ -392,7 +408,7 @@ async fn a_login_shows_no_token_and_spends_a_secret_once() {
 
 #[tokio::test]
 async fn a_client_keeps_to_its_namespace_and_its_token() {
-    let node = Node::start(&[Does::Problem(Code::Forbidden)]).await;
+    let node = MockNode::start(&[MockReply::Problem(Code::Forbidden)]).await;
     let shop = client(&[&node], &[]).in_namespace("shop").with_token("other").unwrap();
     shop.policy(&client::Place::Key("k".into()), "p").await.unwrap_err();
     shop.policy(&client::Place::Cluster, "p").await.unwrap_err();

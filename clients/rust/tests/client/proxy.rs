@@ -30,7 +30,7 @@ async fn only_the_proxy_sees_its_password() {
         let uri = format!("http://{}", url.authority().unwrap()).parse().unwrap();
         Proxy::new(uri, authorization.map(http::HeaderValue::from_static))
     }
-    let provider = Node::start(&[Does::Keys]).await;
+    let provider = MockNode::start(&[MockReply::Keys]).await;
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("https://{}/token", listener.local_addr().unwrap());
     tokio::spawn(serve(listener, provider.address.clone()));

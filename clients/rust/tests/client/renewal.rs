@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::*;
 
-const REJECTS: Does = Does::Problem(Code::Unauthenticated);
+const REJECTS: MockReply = MockReply::Problem(Code::Unauthenticated);
 
 fn login() -> wire::Login {
     serde_json::from_value(json!({"method": "jwt", "jwt": "jwt"})).unwrap()
@@ -17,13 +17,13 @@ async fn read(client: &Client) -> Result<Value, Error> {
     client.send(Request::get("/v1/keys")).await?.json()
 }
 
-fn patient_client(node: &Node) -> Client {
+fn patient_client(node: &MockNode) -> Client {
     Client::builder([&node.address]).ca_pem(node.ca.clone()).token("unused").build().unwrap()
 }
 
 /// The bearer token of each request, or the JWT of a login.
-fn credentials(node: &Node) -> Vec<String> {
-    let credential = |seen: &Seen| match seen.headers.get("authorization") {
+fn credentials(node: &MockNode) -> Vec<String> {
+    let credential = |seen: &RecordedRequest| match seen.headers.get("authorization") {
         Some(bearer) => bearer.to_str().unwrap().replace("Bearer ", ""),
         None => serde_json::from_slice::<wire::Login>(&seen.body).unwrap().jwt.unwrap(),
     };
@@ -39,7 +39,7 @@ async fn a_renewed_certificate_is_used_once_its_key_is_there() {
         roots.add(certificate.der().clone()).unwrap();
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
-        Node::verifying(&[Does::Keys], verifier.build().unwrap())
+        MockNode::verifying(&[MockReply::Keys], verifier.build().unwrap())
     };
     let nodes = [accepting(&old.cert).await, accepting(&new.cert).await];
     let folder = tempfile::tempdir().unwrap();
@@ -64,7 +64,7 @@ async fn a_renewed_certificate_is_used_once_its_key_is_there() {
 
 #[tokio::test]
 async fn the_ca_and_token_files_are_read_again() {
-    let (node, other) = (Node::start(&[Does::Keys]).await, Node::start(&[]).await);
+    let (node, other) = (MockNode::start(&[MockReply::Keys]).await, MockNode::start(&[]).await);
     let folder = tempfile::tempdir().unwrap();
     let [ca, token] = ["ca", "token"].map(|name| folder.path().join(name));
     fs::write(&ca, &other.ca).unwrap();
@@ -83,9 +83,9 @@ async fn the_ca_and_token_files_are_read_again() {
 
 #[tokio::test]
 async fn an_ended_session_is_replaced_once_per_call() {
-    use Does::{Keys, Session};
-    for end in [REJECTS, Does::Shuns] {
-        let node = Node::start(&[Session, Keys, end, Session, Keys, end, Session, end]).await;
+    use MockReply::{Keys, Session};
+    for end in [REJECTS, MockReply::AuthThrottled] {
+        let node = MockNode::start(&[Session, Keys, end, Session, Keys, end, Session, end]).await;
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, "old").unwrap();
         let client = patient_client(&node).with_login_file(login(), file.path()).unwrap();
@@ -99,9 +99,9 @@ async fn an_ended_session_is_replaced_once_per_call() {
 
 #[tokio::test]
 async fn concurrent_calls_share_a_login_and_one_renews_early() {
-    use Does::{Keys, Session};
+    use MockReply::{Keys, Session};
     for (renewal, token) in [(Session, "s3"), (REJECTS, "s0")] {
-        let node = Node::start(&[Session, Keys, Keys, renewal, Keys]).await;
+        let node = MockNode::start(&[Session, Keys, Keys, renewal, Keys]).await;
         let builder = Client::builder([&node.address]).ca_pem(node.ca.clone()).http1_only();
         let client = builder.build().unwrap().with_login(login());
         tokio::try_join!(read(&client), read(&client)).unwrap();
@@ -115,8 +115,8 @@ async fn concurrent_calls_share_a_login_and_one_renews_early() {
 }
 
 #[tokio::test]
-async fn a_change_in_doubt_is_not_repeated_in_a_new_session() {
-    let node = Node::start(&[Does::Session, Does::HangUp, REJECTS]).await;
+async fn change_with_unknown_outcome_is_not_retried_in_a_new_session() {
+    let node = MockNode::start(&[MockReply::Session, MockReply::HangUp, REJECTS]).await;
     let client = patient_client(&node).with_login(login());
     let error = client.create_key(&CreateKey::default()).await.unwrap_err();
     assert_eq!(error.code(), Some(Code::OutcomeUnknown));

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, ZeroizeOnDrop};
 
 #[derive(Clone, Default, Serialize, Deserialize)]
-pub(super) struct Contents {
+pub(super) struct TokenContents {
     pub(super) serial: [u8; 16],
     pub(super) nodes: BTreeMap<String, NodeSecrets>,
-    pub(super) keks: BTreeMap<[u8; 16], Kek>,
+    pub(super) keks: BTreeMap<[u8; 16], StoredKek>,
 }
 
 /// A node's two private keys in PKCS#8 format.
@@ -22,4 +22,4 @@ pub(super) struct NodeSecrets {
 
 /// The bytes of a KEK, kept on the heap so that moving map entries leaves no copies in memory.
 #[derive(Clone, Serialize, Deserialize, Zeroize, ZeroizeOnDrop)]
-pub(super) struct Kek(pub(super) Vec<u8>);
+pub(super) struct StoredKek(pub(super) Vec<u8>);

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use secrecy::SecretString;
 
-use super::contents::Contents;
+use super::contents::TokenContents;
 use super::format::{FileKey, unseal};
 use crate::error::OpenError;
 
@@ -23,7 +23,7 @@ pub(super) struct TokenFile {
 /// Re-encrypts the token file under a new PIN. The change is atomic, so one of the two PINs always
 /// works.
 pub fn change_pin(path: PathBuf, from: &SecretString, to: &SecretString) -> Result<(), OpenError> {
-    let none = |_: &mut Contents| Err("there is no token file yet");
+    let none = |_: &mut TokenContents| Err("there is no token file yet");
     let (file, contents) = TokenFile::open(path, from, none)?;
     let file = TokenFile { key: FileKey::new(to)?, ..file };
     file.write(&contents).map_err(|error| unusable(&error))
@@ -41,8 +41,8 @@ impl TokenFile {
     pub(super) fn open<E: Display>(
         path: PathBuf,
         pin: &SecretString,
-        complete: impl FnOnce(&mut Contents) -> Result<(), E>,
-    ) -> Result<(Self, Contents), OpenError> {
+        complete: impl FnOnce(&mut TokenContents) -> Result<(), E>,
+    ) -> Result<(Self, TokenContents), OpenError> {
         let lock = lock(&path)?;
         match std::fs::read(&path) {
             Ok(bytes) => {
@@ -50,7 +50,7 @@ impl TokenFile {
                 Ok((Self { path, lock, key }, contents))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let mut contents = Contents::default();
+                let mut contents = TokenContents::default();
                 complete(&mut contents).map_err(|error| unusable(&error))?;
                 let file = Self { path, lock, key: FileKey::new(pin)? };
                 file.write(&contents).map_err(|error| unusable(&error))?;
@@ -66,9 +66,9 @@ impl TokenFile {
 
     /// Replaces the token file atomically, so that a power failure leaves either the old or the new
     /// version.
-    pub(super) fn write(&self, contents: &Contents) -> io::Result<()> {
+    pub(super) fn write(&self, contents: &TokenContents) -> io::Result<()> {
         let bytes = self.key.seal(contents)?;
-        let temporary = beside(&self.path, ".new");
+        let temporary = with_suffix(&self.path, ".new");
         let mut file = OpenOptions::new()
             .write(true)
             .create(true)
@@ -91,7 +91,7 @@ impl TokenFile {
 /// Takes an exclusive lock, because two processes sharing a token file would overwrite each other's
 /// keys.
 fn lock(path: &Path) -> Result<File, OpenError> {
-    let beside = beside(path, ".lock");
+    let beside = with_suffix(path, ".lock");
     let file = OpenOptions::new()
         .read(true)
         .write(true)
@@ -110,7 +110,7 @@ fn unusable(error: &dyn Display) -> OpenError {
     OpenError::Unusable { what: error.to_string() }
 }
 
-fn beside(path: &Path, suffix: &str) -> PathBuf {
+fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = OsString::from(path);
     name.push(suffix);
     PathBuf::from(name)

@@ -19,24 +19,24 @@ use crypto::{digest, sha256};
 use secrecy::SecretString;
 use zeroize::Zeroizing;
 
-use super::contents::Contents;
+use super::contents::TokenContents;
 use crate::error::OpenError;
-use crate::slow_hash::{Cost, slow_hash};
+use crate::slow_hash::{Argon2Cost, slow_hash};
 
 const MAGIC: &[u8; 8] = b"SRTOKEN\x01";
-const SALT: usize = 16;
-const VERIFIER: usize = 16;
-const NONCE: usize = 12;
-const TAG: usize = 16;
-const DIGEST: usize = 32;
+const SALT_LEN: usize = 16;
+const VERIFIER_LEN: usize = 16;
+const NONCE_LEN: usize = 12;
+const TAG_LEN: usize = 16;
+const DIGEST_LEN: usize = 32;
 const SALT_AT: usize = 8 + 12;
-const VERIFIER_AT: usize = SALT_AT + SALT;
-const NONCE_AT: usize = VERIFIER_AT + VERIFIER;
-const SEALED_AT: usize = NONCE_AT + NONCE;
+const VERIFIER_AT: usize = SALT_AT + SALT_LEN;
+const NONCE_AT: usize = VERIFIER_AT + VERIFIER_LEN;
+const SEALED_AT: usize = NONCE_AT + NONCE_LEN;
 
 /// The Argon2id cost. It takes 60 to 100 ms in a release build, paid once at startup and by an
 /// attacker for every PIN guess.
-const COST: Cost = Cost { memory_kib: 64 * 1024, passes: 2, lanes: 1 };
+const COST: Argon2Cost = Argon2Cost { memory_kib: 64 * 1024, passes: 2, lanes: 1 };
 
 /// The encryption key derived from the PIN, and the file header that holds the derivation
 /// parameters.
@@ -51,7 +51,7 @@ impl FileKey {
     pub(super) fn new(pin: &SecretString) -> Result<Self, OpenError> {
         let unusable =
             |error: &dyn std::fmt::Display| OpenError::Unusable { what: error.to_string() };
-        let mut salt = [0; SALT];
+        let mut salt = [0; SALT_LEN];
         crypto::random(&mut salt).map_err(|error| unusable(&error))?;
         let (key, verifier) = derive(pin, &salt, COST).map_err(|error| unusable(&error))?;
         let mut head = MAGIC.to_vec();
@@ -64,13 +64,13 @@ impl FileKey {
     }
 
     /// Encrypts `contents` and returns the bytes of the complete token file.
-    pub(super) fn seal(&self, contents: &Contents) -> io::Result<Vec<u8>> {
+    pub(super) fn seal(&self, contents: &TokenContents) -> io::Result<Vec<u8>> {
         // The size is computed first, because a buffer that grows leaves copies of keys in memory.
         let size = postcard::experimental::serialized_size(contents).map_err(io::Error::other)?;
         let mut plaintext = Zeroizing::new(vec![0; size]);
         postcard::to_slice(contents, &mut plaintext).map_err(io::Error::other)?;
 
-        let mut nonce = [0; NONCE];
+        let mut nonce = [0; NONCE_LEN];
         crypto::random(&mut nonce).map_err(io::Error::other)?;
         let mut file = self.head.clone();
         file.extend_from_slice(&nonce);
@@ -89,12 +89,12 @@ pub(super) fn unseal(
     path: &Path,
     bytes: &[u8],
     pin: &SecretString,
-) -> Result<(FileKey, Contents), OpenError> {
+) -> Result<(FileKey, TokenContents), OpenError> {
     let damaged =
         |reason: &str| OpenError::Damaged { path: path.to_owned(), reason: reason.to_owned() };
-    let body = undamaged(bytes).map_err(damaged)?;
+    let body = verify_checksum(bytes).map_err(damaged)?;
     let number = |at: usize| u32::from_be_bytes(body[at..at + 4].try_into().expect("four bytes"));
-    let cost = Cost { memory_kib: number(8), passes: number(12), lanes: number(16) };
+    let cost = Argon2Cost { memory_kib: number(8), passes: number(12), lanes: number(16) };
     // A modified file must not be able to exhaust the memory of this machine.
     if cost.memory_kib > 1024 * 1024 || cost.passes > 64 || cost.lanes > 64 {
         return Err(damaged("its Argon2 cost is too high"));
@@ -105,7 +105,7 @@ pub(super) fn unseal(
         return Err(OpenError::WrongPin);
     }
     let plaintext = decrypt(&key, body).ok_or_else(|| damaged("it was modified"))?;
-    match postcard::take_from_bytes::<Contents>(&plaintext) {
+    match postcard::take_from_bytes::<TokenContents>(&plaintext) {
         Ok((contents, [])) => Ok((FileKey { head: body[..NONCE_AT].to_vec(), key }, contents)),
         Ok(_) | Err(_) => Err(damaged("its contents are not valid for format 1")),
     }
@@ -113,14 +113,14 @@ pub(super) fn unseal(
 
 /// Checks the token file's magic, length, checksum and version, and returns the bytes without the
 /// checksum.
-fn undamaged(bytes: &[u8]) -> Result<&[u8], &'static str> {
+fn verify_checksum(bytes: &[u8]) -> Result<&[u8], &'static str> {
     if !bytes.starts_with(&MAGIC[..7]) {
         return Err("it is not a Strongroom token file");
     }
-    if bytes.len() < SEALED_AT + TAG + DIGEST {
+    if bytes.len() < SEALED_AT + TAG_LEN + DIGEST_LEN {
         return Err("it is too short");
     }
-    let (body, sum) = bytes.split_at(bytes.len() - DIGEST);
+    let (body, sum) = bytes.split_at(bytes.len() - DIGEST_LEN);
     if sha256(body) != sum {
         return Err("its digest is wrong; restore it, or join this node again");
     }
@@ -132,9 +132,9 @@ fn undamaged(bytes: &[u8]) -> Result<&[u8], &'static str> {
 
 fn decrypt(key: &[u8; 32], body: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     let (head, sealed) = body.split_at(SEALED_AT);
-    let nonce: [u8; NONCE] = head[NONCE_AT..].try_into().expect("twelve bytes");
-    let (ciphertext, tag) = sealed.split_at(sealed.len() - TAG);
-    let tag: [u8; TAG] = tag.try_into().expect("sixteen bytes");
+    let nonce: [u8; NONCE_LEN] = head[NONCE_AT..].try_into().expect("twelve bytes");
+    let (ciphertext, tag) = sealed.split_at(sealed.len() - TAG_LEN);
+    let tag: [u8; TAG_LEN] = tag.try_into().expect("sixteen bytes");
     let mut plaintext = Zeroizing::new(ciphertext.to_vec());
     Aes256Gcm::new(key.into())
         .decrypt_inout_detached(
@@ -147,9 +147,13 @@ fn decrypt(key: &[u8; 32], body: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
     Some(plaintext)
 }
 
-type Derived = (Zeroizing<[u8; 32]>, [u8; VERIFIER]);
+type KeyAndVerifier = (Zeroizing<[u8; 32]>, [u8; VERIFIER_LEN]);
 
-fn derive(pin: &SecretString, salt: &[u8], cost: Cost) -> Result<Derived, argon2::Error> {
+fn derive(
+    pin: &SecretString,
+    salt: &[u8],
+    cost: Argon2Cost,
+) -> Result<KeyAndVerifier, argon2::Error> {
     let output = slow_hash::<48>(pin, salt, cost)?;
     let mut key = Zeroizing::new([0; 32]);
     key.copy_from_slice(&output[..32]);

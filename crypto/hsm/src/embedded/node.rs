@@ -12,7 +12,7 @@ use crate::keys::NodeKeys;
 use crate::spki;
 
 /// A node's enrolment and identity keys, parsed and ready for use.
-pub(super) struct Node {
+pub(super) struct NodeKeyPairs {
     enrolment: PrivateKey,
     identity: EcdsaKeyPair,
     public: NodeKeys,
@@ -31,7 +31,7 @@ impl NodeSecrets {
     }
 }
 
-impl Node {
+impl NodeKeyPairs {
     pub(super) fn new(secrets: &NodeSecrets) -> Result<Self, Fault> {
         let pkcs8 = SecretBytes::from_zeroizing(secrets.enrolment.clone().into());
         let enrolment = PrivateKey::from_pkcs8(pkcs8).map_err(|_| failed("the enrolment key"))?;
@@ -64,5 +64,5 @@ impl Node {
 }
 
 fn failed(what: &str) -> Fault {
-    Fault::Final(HsmError::Device(format!("{what} failed")))
+    Fault::Permanent(HsmError::Device(format!("{what} failed")))
 }

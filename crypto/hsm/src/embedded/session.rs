@@ -2,31 +2,31 @@
 
 use std::sync::{Arc, Mutex};
 
-use crypto::{Sealed, SecretBytes};
+use crypto::{GcmCiphertext, SecretBytes};
 
 use super::contents::NodeSecrets;
-use super::node::Node;
-use super::state::State;
+use super::node::NodeKeyPairs;
+use super::state::TokenState;
 use crate::contract::Session;
 use crate::error::HsmError;
 use crate::fault::Fault;
 use crate::kek::memory_kek::{self, MemoryKek};
-use crate::keys::{KekId, MadeEpoch, NodeKeys};
+use crate::keys::{GeneratedKek, KekId, NodeKeys};
 use crate::lock::lock;
 
-pub(super) struct EmbeddedSession(Arc<Mutex<State>>);
+pub(super) struct EmbeddedSession(Arc<Mutex<TokenState>>);
 
 impl EmbeddedSession {
-    pub(super) fn new(state: Arc<Mutex<State>>) -> Self {
+    pub(super) fn new(state: Arc<Mutex<TokenState>>) -> Self {
         Self(state)
     }
 
-    fn node(&self, name: &str) -> Result<Arc<Node>, Fault> {
-        lock(&self.0).node(name).ok_or(Fault::Final(HsmError::NoIdentity))
+    fn node(&self, name: &str) -> Result<Arc<NodeKeyPairs>, Fault> {
+        lock(&self.0).node(name).ok_or(Fault::Permanent(HsmError::NoIdentity))
     }
 
     fn kek(&self, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
-        lock(&self.0).kek(kek).ok_or(Fault::Final(HsmError::NoSuchKek(kek)))
+        lock(&self.0).kek(kek).ok_or(Fault::Permanent(HsmError::NoSuchKek(kek)))
     }
 }
 
@@ -37,7 +37,7 @@ impl Session for EmbeddedSession {
         }
         // Generate the RSA key without holding the lock, so that other calls can continue.
         let secrets = NodeSecrets::generate()?;
-        let node = Arc::new(Node::new(&secrets)?);
+        let node = Arc::new(NodeKeyPairs::new(&secrets)?);
         let mut state = lock(&self.0);
         if let Some(first) = state.node(name) {
             return Ok(first.public());
@@ -50,11 +50,11 @@ impl Session for EmbeddedSession {
         self.node(name)?.sign(message)
     }
 
-    fn make_epoch(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<MadeEpoch, Fault> {
+    fn generate_kek(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<GeneratedKek, Fault> {
         memory_kek::make_epoch(kek, &self.random(32)?, recipients)
     }
 
-    fn accept_share(
+    fn import_kek(
         &mut self,
         name: &str,
         kek: KekId,
@@ -70,25 +70,30 @@ impl Session for EmbeddedSession {
         lock(&self.0).add_kek(kek, &key, accepted)
     }
 
-    fn holds(&mut self, kek: KekId) -> Result<bool, Fault> {
+    fn has_kek(&mut self, kek: KekId) -> Result<bool, Fault> {
         Ok(lock(&self.0).kek(kek).is_some())
     }
 
-    fn forget(&mut self, kek: KekId) -> Result<(), Fault> {
+    fn destroy_kek(&mut self, kek: KekId) -> Result<(), Fault> {
         lock(&self.0).remove_kek(kek)
     }
 
-    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<Sealed, Fault> {
+    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<GcmCiphertext, Fault> {
         self.kek(kek)?.seal(key, aad)
     }
 
-    fn unwrap(&mut self, kek: KekId, sealed: &Sealed, aad: &[u8]) -> Result<SecretBytes, Fault> {
+    fn unwrap(
+        &mut self,
+        kek: KekId,
+        sealed: &GcmCiphertext,
+        aad: &[u8],
+    ) -> Result<SecretBytes, Fault> {
         self.kek(kek)?.open(sealed, aad)
     }
 
     fn random(&mut self, length: usize) -> Result<SecretBytes, Fault> {
         SecretBytes::random(length)
-            .map_err(|error| Fault::Final(HsmError::Device(error.to_string())))
+            .map_err(|error| Fault::Permanent(HsmError::Device(error.to_string())))
     }
 
     fn has_identity(&mut self, name: &str) -> Result<bool, Fault> {

@@ -7,22 +7,22 @@ use std::sync::Arc;
 use crypto::SecretBytes;
 use secrecy::SecretString;
 
-use super::contents::{Contents, Kek, NodeSecrets};
+use super::contents::{NodeSecrets, StoredKek, TokenContents};
 use super::file::TokenFile;
-use super::node::Node;
+use super::node::NodeKeyPairs;
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
 use crate::kek::memory_kek::MemoryKek;
 use crate::keys::KekId;
 
-pub(super) struct State {
+pub(super) struct TokenState {
     file: TokenFile,
-    contents: Contents,
-    nodes: HashMap<String, Arc<Node>>,
+    contents: TokenContents,
+    nodes: HashMap<String, Arc<NodeKeyPairs>>,
     keks: HashMap<KekId, Arc<MemoryKek>>,
 }
 
-impl State {
+impl TokenState {
     /// Opens the token file, creating it if necessary.
     pub(super) fn open(path: PathBuf, pin: &SecretString) -> Result<Self, OpenError> {
         let unusable = |what: String| OpenError::Unusable { what };
@@ -30,8 +30,8 @@ impl State {
             TokenFile::open(path, pin, |contents| crypto::random(&mut contents.serial))?;
         let mut state = Self { file, contents, nodes: HashMap::new(), keks: HashMap::new() };
         for (name, secrets) in &state.contents.nodes {
-            let node =
-                Node::new(secrets).map_err(|fault| unusable(fault.into_error().to_string()))?;
+            let node = NodeKeyPairs::new(secrets)
+                .map_err(|fault| unusable(fault.into_error().to_string()))?;
             state.nodes.insert(name.clone(), Arc::new(node));
         }
         for (id, kek) in &state.contents.keks {
@@ -51,7 +51,7 @@ impl State {
         self.contents.serial
     }
 
-    pub(super) fn node(&self, name: &str) -> Option<Arc<Node>> {
+    pub(super) fn node(&self, name: &str) -> Option<Arc<NodeKeyPairs>> {
         self.nodes.get(name).cloned()
     }
 
@@ -67,7 +67,7 @@ impl State {
         &mut self,
         name: &str,
         secrets: NodeSecrets,
-        node: Arc<Node>,
+        node: Arc<NodeKeyPairs>,
     ) -> Result<(), Fault> {
         self.change(|contents| {
             contents.nodes.insert(name.to_owned(), secrets);
@@ -83,7 +83,7 @@ impl State {
         ready: MemoryKek,
     ) -> Result<(), Fault> {
         self.change(|contents| {
-            contents.keks.insert(kek.0, Kek(key.expose(<[u8]>::to_vec)));
+            contents.keks.insert(kek.0, StoredKek(key.expose(<[u8]>::to_vec)));
         })?;
         self.keks.insert(kek, Arc::new(ready));
         Ok(())
@@ -101,12 +101,12 @@ impl State {
 
     /// Applies a change to the token file and then to memory, so that a failed write leaves the
     /// in-memory state unchanged.
-    fn change(&mut self, change: impl FnOnce(&mut Contents)) -> Result<(), Fault> {
+    fn change(&mut self, change: impl FnOnce(&mut TokenContents)) -> Result<(), Fault> {
         let mut contents = self.contents.clone();
         change(&mut contents);
-        self.file
-            .write(&contents)
-            .map_err(|error| Fault::Final(HsmError::Device(format!("the token file: {error}"))))?;
+        self.file.write(&contents).map_err(|error| {
+            Fault::Permanent(HsmError::Device(format!("the token file: {error}")))
+        })?;
         self.contents = contents;
         Ok(())
     }

@@ -8,17 +8,17 @@ use std::sync::{Arc, Mutex};
 use secrecy::SecretString;
 
 use super::session::EmbeddedSession;
-use super::state::State;
+use super::state::TokenState;
 use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::error::OpenError;
 use crate::fault::Fault;
-use crate::info::Info;
+use crate::info::SlotInfo;
 use crate::lock::lock;
 use crate::probe::report::Finding;
 
-pub(crate) struct Token(Arc<Mutex<State>>);
+pub(crate) struct EmbeddedToken(Arc<Mutex<TokenState>>);
 
-impl Token {
+impl EmbeddedToken {
     /// Opens the token file, creating it if necessary.
     pub(crate) fn open(path: PathBuf, pin: &SecretString) -> Result<Self, OpenError> {
         tracing::warn!(
@@ -26,7 +26,7 @@ impl Token {
             "the slot of this node is the embedded token: its keys are protected by a PIN and a \
              file, not by hardware"
         );
-        Ok(Self(Arc::new(Mutex::new(State::open(path, pin)?))))
+        Ok(Self(Arc::new(Mutex::new(TokenState::open(path, pin)?))))
     }
 
     /// Reports the token's contents for `strongroom hsm probe`.
@@ -45,10 +45,10 @@ impl Token {
     }
 }
 
-impl Hsm for Token {
-    fn info(&self) -> Info {
+impl Hsm for EmbeddedToken {
+    fn info(&self) -> SlotInfo {
         let state = lock(&self.0);
-        Info {
+        SlotInfo {
             kind: "embedded",
             label: state.file().label(),
             serial: hex::encode(state.serial()),

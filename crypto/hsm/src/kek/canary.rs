@@ -5,7 +5,7 @@ use crate::contract::Session;
 use crate::fault::Fault;
 use crate::keys::KekId;
 
-pub(crate) use crypto::canary::{is_right, parse, plaintext};
+pub(crate) use crypto::canary::{matches_plaintext, parse, plaintext};
 
 pub(crate) fn aad(kek: KekId) -> Vec<u8> {
     crypto::canary::aad(&kek.0)
@@ -13,7 +13,7 @@ pub(crate) fn aad(kek: KekId) -> Vec<u8> {
 
 /// Returns whether the KEK decrypts its canary ciphertext. If there is no canary, tests an encrypt
 /// and decrypt round trip instead.
-pub(crate) fn opens(
+pub(crate) fn verify_kek(
     session: &mut dyn Session,
     kek: KekId,
     canary: Option<&[u8]>,
@@ -27,8 +27,8 @@ pub(crate) fn opens(
         session.unwrap(kek, &fresh, &aad)
     };
     match opened {
-        Ok(opened) => Ok(is_right(&opened)),
-        Err(Fault::Suspect(_)) => Ok(false),
+        Ok(opened) => Ok(matches_plaintext(&opened)),
+        Err(Fault::DecryptFailed(_)) => Ok(false),
         Err(other) => Err(other),
     }
 }

@@ -46,10 +46,10 @@ impl KnownKeys {
     /// missing KEK or a device failure.
     pub(crate) fn diagnose(&self, session: &mut dyn Session, kek: KekId, fault: Fault) -> Fault {
         match fault {
-            Fault::Suspect(what) => {
+            Fault::DecryptFailed(what) => {
                 let canary = self.canary(kek);
-                match canary::opens(session, kek, canary.as_deref()) {
-                    Ok(true) => Fault::Final(HsmError::Integrity),
+                match canary::verify_kek(session, kek, canary.as_deref()) {
+                    Ok(true) => Fault::Permanent(HsmError::Integrity),
                     Ok(false) => Fault::Device(format!(
                         "{what}, and the KEK's canary does not decrypt either"
                     )),
@@ -57,15 +57,15 @@ impl KnownKeys {
                 }
             }
             Fault::Missing(error) => match self.node().map(|name| session.has_identity(&name)) {
-                Ok(Ok(true)) => Fault::Final(error),
+                Ok(Ok(true)) => Fault::Permanent(error),
                 Ok(Err(fault)) => fault,
                 Ok(Ok(false)) | Err(_) => Fault::Missing(error),
             },
             clear @ (Fault::Session(_)
-            | Fault::Full(_)
+            | Fault::SessionLimit(_)
             | Fault::Login(_)
             | Fault::Device(_)
-            | Fault::Final(_)) => clear,
+            | Fault::Permanent(_)) => clear,
         }
     }
 

@@ -4,15 +4,15 @@
 use aes_gcm::Aes256Gcm;
 use aes_gcm::aead::{AeadInOut, KeyInit};
 use crypto::share;
-use crypto::{Aes256Gcm16, Sealed, SecretBytes};
+use crypto::{Aes256Gcm16, GcmCiphertext, SecretBytes};
 
 use crate::error::HsmError;
 use crate::fault::Fault;
-use crate::keys::{KekId, MadeEpoch};
+use crate::keys::{GeneratedKek, KekId};
 use crate::{kek::canary, spki};
 
-const IV: usize = 12;
-const TAG: usize = 16;
+const IV_LEN: usize = 12;
+const TAG_LEN: usize = 16;
 
 /// An in-memory KEK, zeroized on drop.
 pub(crate) struct MemoryKek {
@@ -32,29 +32,29 @@ impl MemoryKek {
         })
     }
 
-    pub(crate) fn seal(&self, key: &SecretBytes, aad: &[u8]) -> Result<Sealed, Fault> {
-        let broken = |what: String| Fault::Final(HsmError::Device(what));
-        let mut iv = [0; IV];
+    pub(crate) fn seal(&self, key: &SecretBytes, aad: &[u8]) -> Result<GcmCiphertext, Fault> {
+        let broken = |what: String| Fault::Permanent(HsmError::Device(what));
+        let mut iv = [0; IV_LEN];
         crypto::random(&mut iv).map_err(|error| broken(error.to_string()))?;
-        let mut ciphertext = Vec::with_capacity(key.len() + TAG);
+        let mut ciphertext = Vec::with_capacity(key.len() + TAG_LEN);
         key.expose(|key| ciphertext.extend_from_slice(key));
         let tag = self
             .cipher
             .encrypt_inout_detached((&iv).into(), aad, ciphertext.as_mut_slice().into())
             .map_err(|_| broken("AES-GCM failed".to_owned()))?;
         ciphertext.extend_from_slice(&tag);
-        Ok(Sealed { iv: iv.to_vec(), ciphertext })
+        Ok(GcmCiphertext { iv: iv.to_vec(), ciphertext })
     }
 
-    pub(crate) fn open(&self, sealed: &Sealed, aad: &[u8]) -> Result<SecretBytes, Fault> {
-        let suspect = || Fault::Suspect("AES-GCM authentication failed".to_owned());
-        let length = sealed.ciphertext.len().checked_sub(TAG).ok_or_else(suspect)?;
+    pub(crate) fn open(&self, sealed: &GcmCiphertext, aad: &[u8]) -> Result<SecretBytes, Fault> {
+        let suspect = || Fault::DecryptFailed("AES-GCM authentication failed".to_owned());
+        let length = sealed.ciphertext.len().checked_sub(TAG_LEN).ok_or_else(suspect)?;
         let (ciphertext, tag) = sealed.ciphertext.split_at(length);
-        let tag: &[u8; TAG] = tag.try_into().expect("split at its length");
+        let tag: &[u8; TAG_LEN] = tag.try_into().expect("split at its length");
         SecretBytes::fill(length, |plaintext| {
             plaintext.copy_from_slice(ciphertext);
             let (buffer, tag) = (plaintext.into(), tag.into());
-            let opened = if let Ok(iv) = <&[u8; IV]>::try_from(&sealed.iv[..]) {
+            let opened = if let Ok(iv) = <&[u8; IV_LEN]>::try_from(&sealed.iv[..]) {
                 self.cipher.decrypt_inout_detached(iv.into(), aad, buffer, tag)
             } else if let Ok(iv) = <&[u8; 16]>::try_from(&sealed.iv[..]) {
                 self.iv16_cipher.decrypt_inout_detached(iv.into(), aad, buffer, tag)
@@ -69,8 +69,10 @@ impl MemoryKek {
     pub(crate) fn check(&self, kek: KekId, canary: &[u8]) -> Result<(), Fault> {
         let opened = canary::parse(canary).map(|canary| self.open(&canary, &canary::aad(kek)));
         match opened {
-            Some(Ok(opened)) if canary::is_right(&opened) => Ok(()),
-            _ => Err(Fault::Final(HsmError::BadShare("it does not decrypt the canary".to_owned()))),
+            Some(Ok(opened)) if canary::matches_plaintext(&opened) => Ok(()),
+            _ => Err(Fault::Permanent(HsmError::BadShare(
+                "it does not decrypt the canary".to_owned(),
+            ))),
         }
     }
 }
@@ -81,14 +83,14 @@ pub(crate) fn make_epoch(
     kek: KekId,
     key: &SecretBytes,
     recipients: &[Vec<u8>],
-) -> Result<MadeEpoch, Fault> {
+) -> Result<GeneratedKek, Fault> {
     let shares =
         recipients.iter().map(|recipient| wrap_to(recipient, key)).collect::<Result<_, _>>()?;
     let canary = MemoryKek::new(key)?.seal(&canary::plaintext(), &canary::aad(kek))?;
-    Ok(MadeEpoch { shares, canary: canary.to_bytes() })
+    Ok(GeneratedKek { shares, canary: canary.to_bytes() })
 }
 
 fn wrap_to(recipient: &[u8], key: &SecretBytes) -> Result<Vec<u8>, Fault> {
     spki::rsa_parts(recipient)?;
-    share::wrap(recipient, key).map_err(|_| Fault::Final(HsmError::BadRecipient))
+    share::wrap(recipient, key).map_err(|_| Fault::Permanent(HsmError::BadRecipient))
 }

@@ -6,75 +6,75 @@ use std::path::Path;
 use argon2::Error;
 use secrecy::SecretString;
 
-use super::history::{Mark, NotAgain, Salt, Tries};
-use super::history_file::TriesFile;
-use crate::config::RefusedPin;
+use super::history::{PinFingerprint, PinHistory, RetryBlocked, Salt};
+use super::history_file::PinHistoryFile;
+use crate::config::RejectedPinPolicy;
 use crate::error::OpenError;
-use crate::slow_hash::{Cost, slow_hash};
+use crate::slow_hash::{Argon2Cost, slow_hash};
 
 /// OWASP's minimum Argon2id cost for passwords. Only 16 bits of the hash are stored.
-const COST: Cost = Cost { memory_kib: 19 * 1024, passes: 2, lanes: 1 };
+const COST: Argon2Cost = Argon2Cost { memory_kib: 19 * 1024, passes: 2, lanes: 1 };
 
 /// The token to log in to.
-pub(crate) struct Target<'a> {
+pub(crate) struct LoginTarget<'a> {
     pub(crate) label: &'a str,
     pub(crate) serial: &'a str,
     /// Whether the token reports a failed login since the last successful one.
-    pub(crate) counts_failures: bool,
+    pub(crate) has_failed_logins: bool,
 }
 
 /// The token's response to a PIN.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Verdict {
-    Right,
-    Refused,
+pub(crate) enum LoginOutcome {
+    Accepted,
+    Rejected,
     /// The login failed for a reason unrelated to the PIN.
-    None,
+    Inconclusive,
 }
 
 /// A login attempt in progress. It holds a file lock that blocks other processes from logging in to
 /// the same token.
 #[must_use]
-pub(crate) struct Attempt {
-    file: TriesFile,
-    tries: Tries,
-    mark: Mark,
+pub(crate) struct LoginAttempt {
+    file: PinHistoryFile,
+    tries: PinHistory,
+    fingerprint: PinFingerprint,
 }
 
-impl Attempt {
+impl LoginAttempt {
     /// Records the start of a login attempt. Fails if earlier attempts rule out trying this PIN.
     pub(crate) fn begin(
         directory: &Path,
-        target: &Target<'_>,
+        target: &LoginTarget<'_>,
         pin: &SecretString,
-        refused: RefusedPin,
+        refused: RejectedPinPolicy,
     ) -> Result<Self, OpenError> {
         let failed = |path: &Path, reason: &dyn std::fmt::Display| OpenError::Tries {
             path: path.to_owned(),
             reason: reason.to_string(),
         };
-        let file = TriesFile::lock(directory, target.label, target.serial)
+        let file = PinHistoryFile::lock(directory, target.label, target.serial)
             .map_err(|error| failed(directory, &error))?;
         let mut tries = file.read().map_err(|error| failed(file.path(), &error))?;
-        let mark = mark(pin, &tries.salt).map_err(|error| failed(file.path(), &error))?;
+        let mark = fingerprint(pin, &tries.salt).map_err(|error| failed(file.path(), &error))?;
         match refused {
-            RefusedPin::Withhold => {
-                tries.begin(mark, target.counts_failures).map_err(|why| match why {
-                    NotAgain::Refused => OpenError::WrongPin,
-                    NotAgain::Unanswered => OpenError::Unanswered,
+            RejectedPinPolicy::Withhold => {
+                tries.begin(mark, target.has_failed_logins).map_err(|why| match why {
+                    RetryBlocked::Refused => OpenError::WrongPin,
+                    RetryBlocked::Unanswered => OpenError::Unanswered,
                 })?;
             }
-            RefusedPin::PresentOnce => tries.begin_once_more(mark),
+            RejectedPinPolicy::PresentOnce => tries.begin_forced(mark),
         }
         file.write(&tries).map_err(|error| failed(file.path(), &error))?;
-        Ok(Self { file, tries, mark })
+        Ok(Self { file, tries, fingerprint: mark })
     }
 
-    pub(crate) fn end(mut self, verdict: Verdict) {
+    pub(crate) fn end(mut self, verdict: LoginOutcome) {
         match verdict {
-            Verdict::Right => self.tries.accept(self.mark),
-            Verdict::Refused => self.tries.refuse(self.mark),
-            Verdict::None => self.tries.fail(self.mark),
+            LoginOutcome::Accepted => self.tries.accept(self.fingerprint),
+            LoginOutcome::Rejected => self.tries.refuse(self.fingerprint),
+            LoginOutcome::Inconclusive => self.tries.fail(self.fingerprint),
         }
         if let Err(error) = self.file.write(&self.tries) {
             let path = self.file.path().display();
@@ -83,7 +83,7 @@ impl Attempt {
     }
 }
 
-fn mark(pin: &SecretString, salt: &Salt) -> Result<Mark, Error> {
+fn fingerprint(pin: &SecretString, salt: &Salt) -> Result<PinFingerprint, Error> {
     let hash = slow_hash::<32>(pin, salt, COST)?;
     Ok([hash[0], hash[1]])
 }

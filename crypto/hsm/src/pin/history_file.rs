@@ -2,7 +2,7 @@
 //! login until its outcome is written.
 //!
 //! ```text
-//! magic "SRTRIES" | format u8 = 1 | `Tries` in postcard | zeros | SHA-256 of all before it
+//! magic "SRTRIES" | format u8 = 1 | `PinHistory` in postcard | zeros | SHA-256 of all before it
 //! ```
 //!
 //! The sector is overwritten in place. This works on a full disk, and leaves no old copy with the
@@ -15,23 +15,23 @@ use std::path::{Path, PathBuf};
 
 use crypto::sha256;
 
-use super::history::{Salt, Tries};
+use super::history::{PinHistory, Salt};
 
 const MAGIC: &[u8; 8] = b"SRTRIES\x01";
 const SECTOR: usize = 512;
 const DIGEST_AT: usize = SECTOR - 32;
 
-pub(super) struct TriesFile {
+pub(super) struct PinHistoryFile {
     file: File,
     path: PathBuf,
 }
 
-impl TriesFile {
+impl PinHistoryFile {
     /// Opens and locks the history file, waiting while another process logs in to the same token.
     pub(super) fn lock(directory: &Path, label: &str, serial: &str) -> io::Result<Self> {
         if !directory.exists() {
             DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-            give_to_owner_of(directory.parent(), &File::open(directory)?)?;
+            chown_to_directory_owner(directory.parent(), &File::open(directory)?)?;
         }
         let path = directory.join(name(label, serial));
         let file = OpenOptions::new()
@@ -43,7 +43,7 @@ impl TriesFile {
             .open(&path)?;
         file.lock()?;
         if file.metadata()?.len() == 0 {
-            give_to_owner_of(Some(directory), &file)?;
+            chown_to_directory_owner(Some(directory), &file)?;
             File::open(directory)?.sync_all()?;
         }
         Ok(Self { file, path })
@@ -53,7 +53,7 @@ impl TriesFile {
         &self.path
     }
 
-    pub(super) fn read(&self) -> io::Result<Tries> {
+    pub(super) fn read(&self) -> io::Result<PinHistory> {
         let mut sector = [0; SECTOR];
         let length = self.file.read_at(&mut sector, 0)?;
         // An empty file means that no PIN was tried yet, even if a crash occurred after the file
@@ -61,14 +61,14 @@ impl TriesFile {
         if sector[..length].iter().all(|byte| *byte == 0) {
             let mut salt = Salt::default();
             crypto::random(&mut salt).map_err(io::Error::other)?;
-            return Ok(Tries::new(salt));
+            return Ok(PinHistory::new(salt));
         }
         let damaged = "it is damaged: check the PIN in the PIN file, then delete this file";
         parse(&sector).ok_or_else(|| io::Error::other(damaged))
     }
 
     /// Writes the PIN history and syncs it to disk.
-    pub(super) fn write(&self, tries: &Tries) -> io::Result<()> {
+    pub(super) fn write(&self, tries: &PinHistory) -> io::Result<()> {
         self.file.write_all_at(&sector(tries)?, 0)?;
         self.file.sync_data()
     }
@@ -83,7 +83,7 @@ fn name(label: &str, serial: &str) -> String {
 
 /// If root created the file, transfers it to the directory's owner, so that the server can still
 /// use it.
-fn give_to_owner_of(directory: Option<&Path>, made: &File) -> io::Result<()> {
+fn chown_to_directory_owner(directory: Option<&Path>, made: &File) -> io::Result<()> {
     let Some(directory) = directory.filter(|it| !it.as_os_str().is_empty()) else { return Ok(()) };
     let (owner, now) = (directory.metadata()?, made.metadata()?);
     if now.uid() == 0 && owner.uid() != 0 {
@@ -92,7 +92,7 @@ fn give_to_owner_of(directory: Option<&Path>, made: &File) -> io::Result<()> {
     Ok(())
 }
 
-fn sector(tries: &Tries) -> io::Result<[u8; SECTOR]> {
+fn sector(tries: &PinHistory) -> io::Result<[u8; SECTOR]> {
     let mut sector = [0; SECTOR];
     sector[..MAGIC.len()].copy_from_slice(MAGIC);
     postcard::to_slice(tries, &mut sector[MAGIC.len()..DIGEST_AT]).map_err(io::Error::other)?;
@@ -101,7 +101,7 @@ fn sector(tries: &Tries) -> io::Result<[u8; SECTOR]> {
     Ok(sector)
 }
 
-fn parse(sector: &[u8; SECTOR]) -> Option<Tries> {
+fn parse(sector: &[u8; SECTOR]) -> Option<PinHistory> {
     let (body, digest) = sector.split_at(DIGEST_AT);
     let contents = body.strip_prefix(MAGIC).filter(|_| sha256(body) == digest)?;
     postcard::take_from_bytes(contents).ok().map(|(tries, _)| tries)
@@ -112,10 +112,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tries_are_kept_by_token_and_damage_is_not_forgetting() {
+    fn history_is_per_token_and_corruption_is_an_error() {
         let folder = tempfile::tempdir().unwrap();
         let directory = folder.path().join("data");
-        let lock = |serial| TriesFile::lock(&directory, "kms", serial).unwrap();
+        let lock = |serial| PinHistoryFile::lock(&directory, "kms", serial).unwrap();
         let mut tries = lock("1").read().unwrap();
         for pin in 0..40 {
             tries.refuse([0xff, pin]);

@@ -5,30 +5,30 @@ use std::path::{Path, PathBuf};
 use secrecy::{ExposeSecret, SecretString};
 
 use super::{PinSource, read};
-use crate::config::RefusedPin;
+use crate::config::RejectedPinPolicy;
 use crate::error::OpenError;
 
-pub(crate) struct Pins {
+pub(crate) struct PinProvider {
     source: PinSource,
     /// The directory that holds each token's history of PIN attempts.
-    tries: PathBuf,
+    history_dir: PathBuf,
     current: Option<SecretString>,
     /// Why the current PIN was refused.
     refusal: Option<OpenError>,
-    refused: RefusedPin,
+    refused: RejectedPinPolicy,
 }
 
-impl Pins {
+impl PinProvider {
     pub(crate) fn new(
         source: PinSource,
         tries: PathBuf,
-        refused: RefusedPin,
+        refused: RejectedPinPolicy,
     ) -> Result<Self, OpenError> {
         let current = match &source {
             PinSource::File(path) => Some(read(path)?),
             PinSource::Protected => None,
         };
-        Ok(Self { source, tries, current, refusal: None, refused })
+        Ok(Self { source, history_dir: tries, current, refusal: None, refused })
     }
 
     /// Returns the PIN to log in with, or `None` if it is entered at the device. After a rejection,
@@ -40,7 +40,7 @@ impl Pins {
             PinSource::Protected => None,
         };
         let is_other = fresh.as_ref().is_some_and(|fresh| !self.is_current(fresh));
-        if !is_other && self.refused == RefusedPin::Withhold {
+        if !is_other && self.refused == RejectedPinPolicy::Withhold {
             return Err(refusal.clone());
         }
         if is_other {
@@ -51,8 +51,8 @@ impl Pins {
         Ok(self.current.clone())
     }
 
-    pub(crate) fn tries(&self) -> &Path {
-        &self.tries
+    pub(crate) fn history_dir(&self) -> &Path {
+        &self.history_dir
     }
 
     pub(crate) fn refuse(&mut self, refusal: OpenError) {
@@ -60,11 +60,11 @@ impl Pins {
     }
 
     /// Consumes an operator's one-time permission to retry a rejected PIN, if there is one.
-    pub(crate) fn take_permission(&mut self) -> RefusedPin {
-        std::mem::replace(&mut self.refused, RefusedPin::Withhold)
+    pub(crate) fn take_retry_policy(&mut self) -> RejectedPinPolicy {
+        std::mem::replace(&mut self.refused, RejectedPinPolicy::Withhold)
     }
 
-    pub(crate) fn allow(&mut self, refused: RefusedPin) {
+    pub(crate) fn set_retry_policy(&mut self, refused: RejectedPinPolicy) {
         self.refused = refused;
     }
 

@@ -3,8 +3,8 @@
 use std::ffi::c_ulong;
 use std::ptr;
 
-use crypto::share::Hash;
-use crypto::{Sealed, SecretBytes};
+use crypto::share::OaepHash;
+use crypto::{GcmCiphertext, SecretBytes};
 use cryptoki::context::Function;
 use cryptoki::error::{Error, RvError};
 use cryptoki::mechanism::aead::GcmParams;
@@ -18,9 +18,9 @@ use zeroize::Zeroizing;
 
 use super::profile::IvSource;
 
-const IV: usize = 12;
-const APPENDED_IV: usize = 16;
-pub(super) const TAG: usize = 16;
+const IV_LEN: usize = 12;
+const APPENDED_IV_LEN: usize = 16;
+pub(super) const TAG_LEN: usize = 16;
 const TAG_BITS: u64 = 128;
 
 pub(super) fn seal(
@@ -29,22 +29,22 @@ pub(super) fn seal(
     key: ObjectHandle,
     plaintext: &[u8],
     aad: &[u8],
-) -> Result<Sealed, Error> {
+) -> Result<GcmCiphertext, Error> {
     // Fail if the device handles IVs differently than when it was probed. The stored IV could
     // otherwise be wrong or reused.
     let unexpected = || Error::Pkcs11(RvError::MechanismParamInvalid, Function::Encrypt);
     let mut iv = match ivs {
-        IvSource::Given | IvSource::Written => vec![0; IV],
-        IvSource::Appended => vec![0; APPENDED_IV],
+        IvSource::Host | IvSource::Written => vec![0; IV_LEN],
+        IvSource::Appended => vec![0; APPENDED_IV_LEN],
         IvSource::Omitted => Vec::new(),
         IvSource::Repeated => return Err(unexpected()),
     };
-    if ivs == IvSource::Given {
+    if ivs == IvSource::Host {
         raw.generate_random_slice(&mut iv)?;
     }
     let given = iv.clone();
     let mut ciphertext = if ivs == IvSource::Omitted {
-        let parameters = WithoutIv::new(aad);
+        let parameters = GcmParamsWithoutIv::new(aad);
         let mechanism = VendorDefinedMechanism::new(MechanismType::AES_GCM, Some(&parameters));
         raw.encrypt(&Mechanism::VendorDefined(mechanism), key, plaintext)?
     } else {
@@ -52,10 +52,10 @@ pub(super) fn seal(
         raw.encrypt(&mechanism, key, plaintext)?
     };
     match ivs {
-        IvSource::Given if iv != given => return Err(unexpected()),
+        IvSource::Host if iv != given => return Err(unexpected()),
         IvSource::Written if iv == given => return Err(unexpected()),
         IvSource::Appended | IvSource::Omitted => {
-            let at = ciphertext.len().checked_sub(APPENDED_IV).ok_or_else(unexpected)?;
+            let at = ciphertext.len().checked_sub(APPENDED_IV_LEN).ok_or_else(unexpected)?;
             iv = ciphertext.split_off(at);
             // Some devices just echo the all-zero placeholder IV, which would reuse it for every
             // key.
@@ -64,24 +64,24 @@ pub(super) fn seal(
             }
         }
         // Some devices append the caller's IV to the ciphertext. Strip that copy.
-        IvSource::Given if ciphertext.len() == plaintext.len() + TAG + IV => {
+        IvSource::Host if ciphertext.len() == plaintext.len() + TAG_LEN + IV_LEN => {
             if !ciphertext.ends_with(&given) {
                 return Err(unexpected());
             }
-            ciphertext.truncate(plaintext.len() + TAG);
+            ciphertext.truncate(plaintext.len() + TAG_LEN);
         }
-        IvSource::Given | IvSource::Written | IvSource::Repeated => {}
+        IvSource::Host | IvSource::Written | IvSource::Repeated => {}
     }
-    if ciphertext.len() != plaintext.len() + TAG {
+    if ciphertext.len() != plaintext.len() + TAG_LEN {
         return Err(unexpected());
     }
-    Ok(Sealed { iv, ciphertext })
+    Ok(GcmCiphertext { iv, ciphertext })
 }
 
 pub(super) fn open(
     raw: &Raw,
     key: ObjectHandle,
-    sealed: &Sealed,
+    sealed: &GcmCiphertext,
     aad: &[u8],
 ) -> Result<SecretBytes, Error> {
     let mut iv = sealed.iv.clone();
@@ -91,10 +91,10 @@ pub(super) fn open(
 }
 
 /// Builds the RSA-OAEP mechanism with an empty label, the only label that SoftHSM accepts.
-pub(super) fn oaep(hash: Hash) -> Mechanism<'static> {
+pub(super) fn oaep(hash: OaepHash) -> Mechanism<'static> {
     let (hash, mgf) = match hash {
-        Hash::Sha1 => (MechanismType::SHA1, PkcsMgfType::MGF1_SHA1),
-        Hash::Sha256 => (MechanismType::SHA256, PkcsMgfType::MGF1_SHA256),
+        OaepHash::Sha1 => (MechanismType::SHA1, PkcsMgfType::MGF1_SHA1),
+        OaepHash::Sha256 => (MechanismType::SHA256, PkcsMgfType::MGF1_SHA256),
     };
     PkcsOaepParams::new(hash, mgf, PkcsOaepSource::empty()).into()
 }
@@ -102,7 +102,7 @@ pub(super) fn oaep(hash: Hash) -> Mechanism<'static> {
 /// `CK_GCM_PARAMS` with a null IV pointer, which `GcmParams` cannot express. The AAD must outlive
 /// the call that uses these parameters.
 #[repr(C)]
-struct WithoutIv {
+struct GcmParamsWithoutIv {
     iv: *const u8,
     iv_length: c_ulong,
     iv_bits: c_ulong,
@@ -111,7 +111,7 @@ struct WithoutIv {
     tag_bits: c_ulong,
 }
 
-impl WithoutIv {
+impl GcmParamsWithoutIv {
     fn new(aad: &[u8]) -> Self {
         Self {
             iv: ptr::null(),

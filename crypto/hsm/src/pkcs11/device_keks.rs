@@ -3,24 +3,24 @@
 
 use std::collections::HashMap;
 
-use crypto::share::{self, Hash};
-use crypto::{Sealed, SecretBytes};
+use crypto::share::{self, OaepHash};
+use crypto::{GcmCiphertext, SecretBytes};
 use cryptoki::error::Error;
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, ObjectClass, ObjectHandle};
 
 use super::cipher;
-use super::faults::{classify, is_stale, suspect};
-use super::objects::Objects;
-use super::profile::{IvSource, KekPlace};
+use super::faults::{classify, classify_decrypt_error, is_stale};
+use super::objects::TokenObjects;
+use super::profile::{IvSource, KekLocation};
 use super::shares;
 use super::templates::kek as template;
-use super::templates::object::{self, Storage};
+use super::templates::object::{self, ObjectLifetime};
 use super::templates::optional;
 use crate::error::HsmError;
 use crate::fault::Fault;
 use crate::kek::canary;
-use crate::keys::{KekId, MadeEpoch};
+use crate::keys::{GeneratedKek, KekId};
 
 #[derive(Default)]
 pub(super) struct DeviceKeks {
@@ -29,17 +29,18 @@ pub(super) struct DeviceKeks {
 
 /// Generates a KEK, wraps it to the recipients and destroys it.
 pub(super) fn make_epoch(
-    objects: &Objects,
+    objects: &TokenObjects,
     ivs: IvSource,
     kek: KekId,
     recipients: &[Vec<u8>],
-) -> Result<MadeEpoch, Fault> {
+) -> Result<GeneratedKek, Fault> {
     let raw = objects.raw();
     can_seal(ivs)?;
-    let template = template::made(kek, &objects.profile());
+    let template = template::generated(kek, &objects.profile());
     let generate =
         |[template]: [Vec<Attribute>; 1]| raw.generate_key(&Mechanism::AesKeyGen, &template);
-    let key = optional::make([&template], generate, |key| drop(raw.destroy_object(key)))?;
+    let key =
+        optional::create_with_fallback([&template], generate, |key| drop(raw.destroy_object(key)))?;
     let made = share_key(objects, ivs, kek, key, recipients);
     // The generated KEK is extractable, so it must not stay in the device. If destroying it fails,
     // report a session fault, since closing the session also destroys it.
@@ -50,32 +51,32 @@ pub(super) fn make_epoch(
 }
 
 fn share_key(
-    objects: &Objects,
+    objects: &TokenObjects,
     ivs: IvSource,
     kek: KekId,
     key: ObjectHandle,
     recipients: &[Vec<u8>],
-) -> Result<MadeEpoch, Fault> {
-    let hash = Hash::Sha1;
+) -> Result<GeneratedKek, Fault> {
+    let hash = OaepHash::Sha1;
     let wrap = |recipient: &Vec<u8>| {
         let wrapped = shares::wrap_to(objects.raw(), hash, recipient, key)?;
         Ok::<_, Fault>(share::assemble(hash, &wrapped))
     };
     let shares = recipients.iter().map(wrap).collect::<Result<_, _>>()?;
     let canary = seal(objects, ivs, key, &canary::plaintext(), &canary::aad(kek));
-    Ok(MadeEpoch { shares, canary: canary.map_err(|error| classify(&error))?.to_bytes() })
+    Ok(GeneratedKek { shares, canary: canary.map_err(|error| classify(&error))?.to_bytes() })
 }
 
 /// Finds all objects with this KEK's ID. Nodes that share a token may each have stored a copy
 /// concurrently.
-pub(super) fn find(objects: &Objects, kek: KekId) -> Result<Vec<ObjectHandle>, Fault> {
+pub(super) fn find(objects: &TokenObjects, kek: KekId) -> Result<Vec<ObjectHandle>, Fault> {
     objects.find_all(&object::search(ObjectClass::SECRET_KEY, kek.0.to_vec()))
 }
 
 impl DeviceKeks {
     pub(super) fn accept(
         &mut self,
-        objects: &Objects,
+        objects: &TokenObjects,
         node: &str,
         kek: KekId,
         share: &[u8],
@@ -87,27 +88,27 @@ impl DeviceKeks {
         }
         // Import and verify the KEK as a session object first, so that a wrong KEK is never stored
         // permanently.
-        let trial = unwrap_share(objects, node, kek, share, Storage::Session)?;
+        let trial = unwrap_share(objects, node, kek, share, ObjectLifetime::Session)?;
         let checked = check_canary(objects, trial, kek, canary);
         objects.raw().destroy_object(trial).map_err(|error| classify(&error))?;
         checked?;
-        unwrap_share(objects, node, kek, share, Storage::Token)?;
+        unwrap_share(objects, node, kek, share, ObjectLifetime::Token)?;
         self.handle(objects, kek).map(drop)
     }
 
-    pub(super) fn forget(&mut self, objects: &Objects, kek: KekId) -> Result<(), Fault> {
+    pub(super) fn forget(&mut self, objects: &TokenObjects, kek: KekId) -> Result<(), Fault> {
         self.handles.remove(&kek);
         find(objects, kek)?.into_iter().try_for_each(|key| objects.destroy(key))
     }
 
     pub(super) fn wrap(
         &mut self,
-        objects: &Objects,
+        objects: &TokenObjects,
         ivs: IvSource,
         kek: KekId,
         key: &SecretBytes,
         aad: &[u8],
-    ) -> Result<Sealed, Fault> {
+    ) -> Result<GcmCiphertext, Fault> {
         can_seal(ivs)?;
         let wrapped = self.with_handle(objects, kek, |kek| seal(objects, ivs, kek, key, aad))?;
         wrapped.map_err(|error| classify(&error))
@@ -115,20 +116,20 @@ impl DeviceKeks {
 
     pub(super) fn unwrap(
         &mut self,
-        objects: &Objects,
+        objects: &TokenObjects,
         kek: KekId,
-        sealed: &Sealed,
+        sealed: &GcmCiphertext,
         aad: &[u8],
     ) -> Result<SecretBytes, Fault> {
         let open = |kek| cipher::open(objects.raw(), kek, sealed, aad);
-        self.with_handle(objects, kek, open)?.map_err(|error| suspect(&error))
+        self.with_handle(objects, kek, open)?.map_err(|error| classify_decrypt_error(&error))
     }
 
     /// Runs `attempt` with the KEK's cached handle. If the handle is stale, looks the KEK up again
     /// and retries once.
     fn with_handle<T>(
         &mut self,
-        objects: &Objects,
+        objects: &TokenObjects,
         kek: KekId,
         attempt: impl Fn(ObjectHandle) -> Result<T, Error>,
     ) -> Result<Result<T, Error>, Fault> {
@@ -142,7 +143,7 @@ impl DeviceKeks {
     }
 
     /// Returns the KEK's object handle. Rejects a KEK with unsafe attributes.
-    fn handle(&mut self, objects: &Objects, kek: KekId) -> Result<ObjectHandle, Fault> {
+    fn handle(&mut self, objects: &TokenObjects, kek: KekId) -> Result<ObjectHandle, Fault> {
         if let Some(handle) = self.handles.get(&kek) {
             return Ok(*handle);
         }
@@ -150,17 +151,17 @@ impl DeviceKeks {
         let handle = *found.first().ok_or(Fault::Missing(HsmError::NoSuchKek(kek)))?;
         if !found[1..].iter().all(|other| are_equal(objects, handle, *other)) {
             let what = "the token has different keys under the id of one KEK".to_owned();
-            return Err(Fault::Final(HsmError::Refused(what)));
+            return Err(Fault::Permanent(HsmError::Refused(what)));
         }
-        objects.expect(handle, "the KEK", &template::expected(&objects.profile()))?;
+        objects.check_attributes(handle, "the KEK", &template::expected(&objects.profile()))?;
         self.handles.insert(kek, handle);
         Ok(handle)
     }
 }
 
 /// Tests whether two key objects are equal by encrypting with one and decrypting with the other.
-fn are_equal(objects: &Objects, one: ObjectHandle, other: ObjectHandle) -> bool {
-    let KekPlace::Device(ivs) = objects.shared().kek_place() else { return false };
+fn are_equal(objects: &TokenObjects, one: ObjectHandle, other: ObjectHandle) -> bool {
+    let KekLocation::Device(ivs) = objects.shared().kek_location() else { return false };
     let (raw, aad) = (objects.raw(), b"equal");
     // A device that repeats IVs is never used to encrypt, so it cannot pick the wrong key and the
     // check can pass.
@@ -174,47 +175,47 @@ fn can_seal(ivs: IvSource) -> Result<(), Fault> {
     if ivs == IvSource::Repeated {
         let what =
             "it uses an IV twice, so no key is wrapped with it: replace the token".to_owned();
-        return Err(Fault::Final(HsmError::Refused(what)));
+        return Err(Fault::Permanent(HsmError::Refused(what)));
     }
     Ok(())
 }
 
 fn unwrap_share(
-    objects: &Objects,
+    objects: &TokenObjects,
     node: &str,
     kek: KekId,
     share: &[u8],
-    storage: Storage,
+    storage: ObjectLifetime,
 ) -> Result<ObjectHandle, Fault> {
     let profile = objects.profile();
-    let template = template::accepted(kek, storage, &profile, profile.unwrap);
+    let template = template::imported(kek, storage, &profile, profile.unwrap);
     shares::open(objects, node, share, |oaep, private, ciphertext| {
         objects.raw().unwrap_key(oaep, private, ciphertext, &template)
     })
 }
 
 fn check_canary(
-    objects: &Objects,
+    objects: &TokenObjects,
     key: ObjectHandle,
     kek: KekId,
     canary: &[u8],
 ) -> Result<(), Fault> {
-    let bad = || Fault::Final(HsmError::BadShare("it does not decrypt the canary".to_owned()));
+    let bad = || Fault::Permanent(HsmError::BadShare("it does not decrypt the canary".to_owned()));
     let canary = canary::parse(canary).ok_or_else(bad)?;
     let opened = cipher::open(objects.raw(), key, &canary, &canary::aad(kek));
-    match opened.map_err(|error| suspect(&error)) {
-        Ok(opened) if canary::is_right(&opened) => Ok(()),
-        Ok(_) | Err(Fault::Suspect(_)) => Err(bad()),
+    match opened.map_err(|error| classify_decrypt_error(&error)) {
+        Ok(opened) if canary::matches_plaintext(&opened) => Ok(()),
+        Ok(_) | Err(Fault::DecryptFailed(_)) => Err(bad()),
         Err(fault) => Err(fault),
     }
 }
 
 fn seal(
-    objects: &Objects,
+    objects: &TokenObjects,
     ivs: IvSource,
     kek: ObjectHandle,
     key: &SecretBytes,
     aad: &[u8],
-) -> Result<Sealed, Error> {
+) -> Result<GcmCiphertext, Error> {
     key.expose(|key| cipher::seal(objects.raw(), ivs, kek, key, aad))
 }

@@ -13,12 +13,12 @@ use cryptoki::session::Session as Raw;
 use cryptoki::slot::Slot;
 
 use super::faults::unusable;
-use super::profile::{DeviceProfile, Enforcement, IvSource, KekPlace};
+use super::profile::{DeviceProfile, Enforcement, IvSource, KekLocation};
 use super::templates::{kek, optional};
 use super::{cipher, stored_keks};
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
-use crate::weakness::Accept;
+use crate::weakness::TokenWeakness;
 
 /// The mechanisms that every device must support.
 const REQUIRED: [MechanismType; 4] = [
@@ -34,7 +34,7 @@ const GCM: [MechanismType; 2] = [MechanismType::AES_KEY_GEN, MechanismType::AES_
 pub(super) fn discover(
     context: &Pkcs11,
     slot: Slot,
-    accept: BTreeSet<Accept>,
+    accept: BTreeSet<TokenWeakness>,
 ) -> Result<DeviceProfile, OpenError> {
     let listed = context.get_mechanism_list(slot).map_err(unusable)?;
     let has = |mechanism: &MechanismType| listed.contains(mechanism);
@@ -69,9 +69,15 @@ fn describe(context: &Pkcs11) -> Result<String, OpenError> {
     ))
 }
 
-fn weakness(profile: &DeviceProfile, lacks: Option<&'static str>) -> Option<(Accept, String)> {
+fn weakness(
+    profile: &DeviceProfile,
+    lacks: Option<&'static str>,
+) -> Option<(TokenWeakness, String)> {
     if let Some(lacks) = lacks {
-        return Some((Accept::KekInMemory, format!("{lacks}, so the KEK would be in memory")));
+        return Some((
+            TokenWeakness::KekInMemory,
+            format!("{lacks}, so the KEK would be in memory"),
+        ));
     }
     let what = match profile.allowed_mechanisms {
         Enforcement::Ignored => {
@@ -80,15 +86,15 @@ fn weakness(profile: &DeviceProfile, lacks: Option<&'static str>) -> Option<(Acc
         Enforcement::Unknown => "it does not know CKA_ALLOWED_MECHANISMS",
         Enforcement::Enforced | Enforcement::Untested => return None,
     };
-    Some((Accept::UnenforcedTemplates, what.to_owned()))
+    Some((TokenWeakness::UnenforcedTemplates, what.to_owned()))
 }
 
 /// The result of testing AES-GCM with one way of supplying the IV.
-enum Trial {
+enum GcmTestResult {
     Fails(String),
     /// The round trip works, but the device reuses an IV, which exposes the plaintexts and the GCM
     /// authentication key.
-    Repeats(Enforcement),
+    RepeatsIv(Enforcement),
     Works(Enforcement),
 }
 
@@ -100,19 +106,19 @@ fn test_gcm(
     profile: &mut DeviceProfile,
 ) -> Result<Option<&'static str>, OpenError> {
     let (mut why, mut repeats) = (None, None);
-    for ivs in IvSource::TRIED {
+    for ivs in IvSource::CANDIDATES {
         // Use a new session for each test, because a rejected call may leave an operation active.
         let raw = context.open_rw_session_no_drop(slot).map_err(unusable)?;
         let tested = test_ivs(&raw, ivs);
         let _ = raw.close();
         match tested? {
-            Trial::Works(allowed_mechanisms) => {
-                profile.kek_place = KekPlace::Device(ivs);
+            GcmTestResult::Works(allowed_mechanisms) => {
+                profile.kek_location = KekLocation::Device(ivs);
                 profile.allowed_mechanisms = allowed_mechanisms;
                 return Ok(None);
             }
-            Trial::Repeats(allowed_mechanisms) => repeats = Some(allowed_mechanisms),
-            Trial::Fails(error) => why = Some(error),
+            GcmTestResult::RepeatsIv(allowed_mechanisms) => repeats = Some(allowed_mechanisms),
+            GcmTestResult::Fails(error) => why = Some(error),
         }
     }
     let Some(allowed_mechanisms) = repeats else {
@@ -125,15 +131,16 @@ fn test_gcm(
     if stored.map_err(unusable)? == 0 {
         return Ok(Some("its AES-GCM uses an IV twice"));
     }
-    profile.kek_place = KekPlace::Device(IvSource::Repeated);
+    profile.kek_location = KekLocation::Device(IvSource::Repeated);
     profile.allowed_mechanisms = allowed_mechanisms;
-    profile.found_in_use("its AES-GCM uses an IV twice, so no key is sealed with it any more");
+    profile
+        .flag_for_replacement("its AES-GCM uses an IV twice, so no key is sealed with it any more");
     Ok(None)
 }
 
 /// Tests an AES-GCM round trip with this IV source, and whether the device restricts the key to
 /// AES-GCM.
-fn test_ivs(raw: &Raw, ivs: IvSource) -> Result<Trial, OpenError> {
+fn test_ivs(raw: &Raw, ivs: IvSource) -> Result<GcmTestResult, OpenError> {
     let generate = |[template]: [Vec<Attribute>; 1]| {
         let is_limited = template
             .iter()
@@ -142,9 +149,11 @@ fn test_ivs(raw: &Raw, ivs: IvSource) -> Result<Trial, OpenError> {
     };
     let destroy = |(key, _)| drop(raw.destroy_object(key));
     let (key, is_limited) =
-        match optional::make([&kek::trial(true)], generate, destroy).map_err(Fault::from) {
+        match optional::create_with_fallback([&kek::trial(true)], generate, destroy)
+            .map_err(Fault::from)
+        {
             Ok(made) => made,
-            Err(Fault::Final(HsmError::Refused(why))) => return Ok(Trial::Fails(why)),
+            Err(Fault::Permanent(HsmError::Refused(why))) => return Ok(GcmTestResult::Fails(why)),
             // Other faults do not mean that AES-GCM is unsupported. The device is failing or
             // waiting for an operator.
             Err(fault) => return Err(OpenError::Unusable { what: fault.into_error().to_string() }),
@@ -162,11 +171,11 @@ fn test_ivs(raw: &Raw, ivs: IvSource) -> Result<Trial, OpenError> {
     };
     let _ = raw.destroy_object(key);
     Ok(match tested {
-        Ok((true, true)) => Trial::Works(enforcement),
-        Ok((true, false)) => Trial::Repeats(enforcement),
+        Ok((true, true)) => GcmTestResult::Works(enforcement),
+        Ok((true, false)) => GcmTestResult::RepeatsIv(enforcement),
         Ok((false, _)) => {
-            Trial::Fails("decryption does not return the original plaintext".to_owned())
+            GcmTestResult::Fails("decryption does not return the original plaintext".to_owned())
         }
-        Err(error) => Trial::Fails(error.to_string()),
+        Err(error) => GcmTestResult::Fails(error.to_string()),
     })
 }

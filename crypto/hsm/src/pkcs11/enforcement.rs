@@ -5,7 +5,7 @@
 //! hash and attributes the device requires to unwrap a KEK.
 
 use crypto::SecretBytes;
-use crypto::share::{Hash, wrap_with};
+use crypto::share::{OaepHash, wrap_with};
 use cryptoki::error::Error;
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, AttributeType, ObjectHandle};
@@ -13,16 +13,16 @@ use cryptoki::session::Session as Raw;
 
 use super::cipher::oaep;
 use super::faults::classify;
-use super::profile::{DeviceProfile, Enforcement, KekPlace, UnwrapForm};
+use super::profile::{DeviceProfile, Enforcement, KekLocation, UnwrapAttributes};
 use super::shares::wrap_to;
-use super::templates::object::Storage;
+use super::templates::object::ObjectLifetime;
 use super::templates::{attack, kek};
 use crate::error::HsmError;
 use crate::fault::Fault;
-use crate::weakness::Accept;
+use crate::weakness::TokenWeakness;
 
 /// The OAEP hashes to try, in order of preference.
-const HASHES: [Hash; 2] = [Hash::Sha256, Hash::Sha1];
+const HASHES: [OaepHash; 2] = [OaepHash::Sha256, OaepHash::Sha1];
 
 pub(super) fn check(
     raw: &Raw,
@@ -31,13 +31,13 @@ pub(super) fn check(
     private: ObjectHandle,
     is_in_use: bool,
 ) -> Result<(), Fault> {
-    match profile.kek_place {
-        KekPlace::Device(_) => {
+    match profile.kek_location {
+        KekLocation::Device(_) => {
             check_unwrapping(raw, profile, enrolment_spki, private)?;
             check_exporting(raw, profile, enrolment_spki, private, is_in_use)?;
-            check_changing(raw, profile, private, is_in_use)
+            check_immutable(raw, profile, private, is_in_use)
         }
-        KekPlace::Memory => check_unsealing(raw, profile, enrolment_spki, private),
+        KekLocation::Memory => check_unsealing(raw, profile, enrolment_spki, private),
     }
 }
 
@@ -57,20 +57,22 @@ fn check_unwrapping(
     let onward = wrap_to(raw, profile.oaep, enrolment_spki, unwrapped);
     raw.destroy_object(unwrapped).map_err(fault)?;
     if onward.is_ok() {
-        profile
-            .add_weakness(Accept::UnenforcedTemplates, "it wraps a key that is not extractable")?;
+        profile.add_weakness(
+            TokenWeakness::UnenforcedTemplates,
+            "it wraps a key that is not extractable",
+        )?;
     }
 
     let oaep = oaep(profile.oaep);
     if raw.decrypt(&oaep, private, &ciphertext).is_ok() {
         let what = "its enrolment key decrypts, which was forbidden";
-        profile.add_weakness(Accept::UnenforcedTemplates, what)?;
+        profile.add_weakness(TokenWeakness::UnenforcedTemplates, what)?;
     }
     if let Ok(leaked) = raw.unwrap_key(&oaep, private, &ciphertext, &attack::readable()) {
         let _ = raw.destroy_object(leaked);
         profile.unwrap_template = Enforcement::Ignored;
         let what = "its enrolment key unwraps to readable keys: no CKA_UNWRAP_TEMPLATE";
-        profile.add_weakness(Accept::UnenforcedTemplates, what)?;
+        profile.add_weakness(TokenWeakness::UnenforcedTemplates, what)?;
     } else {
         profile.unwrap_template = Enforcement::Enforced;
     }
@@ -102,14 +104,14 @@ fn check_exporting(
         profile.unwrap_template = Enforcement::Ignored;
         let what =
             "its enrolment key unwraps to keys that can be wrapped again: no CKA_UNWRAP_TEMPLATE";
-        profile.add_found(Accept::UnenforcedTemplates, what, is_in_use)?;
+        profile.add_weakness_or_warn(TokenWeakness::UnenforcedTemplates, what, is_in_use)?;
     }
     Ok(())
 }
 
 /// Checks that the enrolment key is not modifiable. Otherwise an attacker could enable decryption
 /// on it and read wrapped KEKs.
-fn check_changing(
+fn check_immutable(
     raw: &Raw,
     profile: &mut DeviceProfile,
     private: ObjectHandle,
@@ -118,7 +120,7 @@ fn check_changing(
     let modifiable = raw.get_attributes(private, &[AttributeType::Modifiable]);
     if modifiable.is_ok_and(|found| found == [Attribute::Modifiable(true)]) {
         let what = "its enrolment key can be changed later: it refuses CKA_MODIFIABLE = false";
-        profile.add_found(Accept::UnenforcedTemplates, what, is_in_use)?;
+        profile.add_weakness_or_warn(TokenWeakness::UnenforcedTemplates, what, is_in_use)?;
     }
     Ok(())
 }
@@ -141,8 +143,8 @@ fn find_form(
                 continue;
             }
         };
-        for form in UnwrapForm::ALL {
-            let template = kek::accepted(kek::TRIAL, Storage::Session, profile, form);
+        for form in UnwrapAttributes::ALL {
+            let template = kek::imported(kek::TRIAL, ObjectLifetime::Session, profile, form);
             match raw.unwrap_key(&oaep(hash), private, &ciphertext, &template) {
                 Ok(unwrapped) => {
                     (profile.oaep, profile.unwrap) = (hash, form);
@@ -161,7 +163,7 @@ fn check_unsealing(
     enrolment_spki: &[u8],
     private: ObjectHandle,
 ) -> Result<(), Fault> {
-    let failed = |what: String| Fault::Final(HsmError::Device(what));
+    let failed = |what: String| Fault::Permanent(HsmError::Device(what));
     let key = SecretBytes::random(32).map_err(|error| failed(error.to_string()))?;
     let mut last = None;
     for hash in HASHES {

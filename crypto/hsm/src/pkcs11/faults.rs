@@ -10,7 +10,7 @@ use crate::fault::Fault;
 const NO_CARD: RvError = RvError::VendorDefined(0x8000_00e0);
 
 /// Classifies an error by the recovery that may help. Ambiguous codes count as device failures. For
-/// decryption errors, where the ciphertext may be at fault, use [`suspect`].
+/// decryption errors, where the ciphertext may be at fault, use [`classify_decrypt_error`].
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "PKCS#11 has a hundred codes, and vendors add their own: any other code is the device's"
@@ -25,7 +25,9 @@ pub(super) fn classify(error: &Error) -> Fault {
         | RvError::OperationNotInitialized
         | RvError::BufferTooSmall => Fault::Session(what),
 
-        RvError::SessionCount | RvError::HostMemory | RvError::DeviceMemory => Fault::Full(what),
+        RvError::SessionCount | RvError::HostMemory | RvError::DeviceMemory => {
+            Fault::SessionLimit(what)
+        }
 
         RvError::UserNotLoggedIn
         | RvError::ObjectHandleInvalid
@@ -43,7 +45,7 @@ pub(super) fn classify(error: &Error) -> Fault {
         | RvError::Cancel
         | RvError::SessionReadOnly
         | RvError::TokenWriteProtected
-        | &NO_CARD => Fault::Final(HsmError::Device(what)),
+        | &NO_CARD => Fault::Permanent(HsmError::Device(what)),
 
         RvError::MechanismInvalid
         | RvError::MechanismParamInvalid
@@ -64,10 +66,10 @@ pub(super) fn classify(error: &Error) -> Fault {
         | RvError::FunctionNotSupported
         | RvError::UserAnotherAlreadyLoggedIn
         | RvError::SessionReadOnlyExists
-        | RvError::SessionReadWriteSoExists => Fault::Final(HsmError::Refused(what)),
+        | RvError::SessionReadWriteSoExists => Fault::Permanent(HsmError::Refused(what)),
 
         RvError::WrappedKeyInvalid | RvError::WrappedKeyLenRange => {
-            Fault::Final(HsmError::BadShare(what))
+            Fault::Permanent(HsmError::BadShare(what))
         }
 
         // This includes `GeneralError`, `DeviceError`, `TokenNotPresent` and
@@ -78,9 +80,9 @@ pub(super) fn classify(error: &Error) -> Fault {
 
 /// Classifies a decryption error. Either the ciphertext or the device may be at fault, which a
 /// later test with a known ciphertext resolves.
-pub(super) fn suspect(error: &Error) -> Fault {
+pub(super) fn classify_decrypt_error(error: &Error) -> Fault {
     match (classify(error), is_gone(error)) {
-        (Fault::Device(what), false) => Fault::Suspect(what),
+        (Fault::Device(what), false) => Fault::DecryptFailed(what),
         (fault, _) => fault,
     }
 }

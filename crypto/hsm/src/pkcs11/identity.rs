@@ -4,8 +4,8 @@ use cryptoki::mechanism::Mechanism;
 use cryptoki::object::ObjectHandle;
 
 use super::faults::{classify, is_stale};
-use super::objects::Objects;
-use super::templates::node_key::Role;
+use super::objects::TokenObjects;
+use super::templates::node_key::NodeKeyRole;
 use crate::fault::Fault;
 use crate::spki;
 
@@ -20,7 +20,7 @@ impl IdentityKey {
     /// key up again and retries once.
     pub(super) fn sign(
         &mut self,
-        objects: &Objects,
+        objects: &TokenObjects,
         name: &str,
         digest: &[u8],
     ) -> Result<Vec<u8>, Fault> {
@@ -33,11 +33,11 @@ impl IdentityKey {
         signature.map(|raw| spki::ecdsa_signature(&raw)).map_err(|error| classify(&error))
     }
 
-    fn handle(&mut self, objects: &Objects, name: &str) -> Result<ObjectHandle, Fault> {
+    fn handle(&mut self, objects: &TokenObjects, name: &str) -> Result<ObjectHandle, Fault> {
         match &self.handle {
             Some((known, handle)) if known == name => Ok(*handle),
             Some(_) | None => {
-                let handle = objects.private_key(Role::Identity, name)?;
+                let handle = objects.private_key(NodeKeyRole::Identity, name)?;
                 self.handle = Some((name.to_owned(), handle));
                 Ok(handle)
             }

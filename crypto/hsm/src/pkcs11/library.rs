@@ -25,7 +25,7 @@ static LIBRARIES: Mutex<BTreeMap<PathBuf, Arc<Library>>> = Mutex::new(BTreeMap::
 const BACKOFF: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(5)];
 /// How long a recovery waits for calls that are in progress.
-const DRAIN: Duration = Duration::from_secs(2);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct Library {
     context: Pkcs11,
@@ -93,7 +93,7 @@ impl Library {
         let mut users = lock(&self.users);
         *users = users.saturating_sub(1);
         if *users == 0 {
-            let Some(_exclusive) = self.calls.exclusive(DRAIN) else {
+            let Some(_exclusive) = self.calls.exclusive(DRAIN_TIMEOUT) else {
                 tracing::warn!("a call is still inside the PKCS#11 module; it is not finalized");
                 return;
             };
@@ -151,7 +151,7 @@ impl Library {
 
     /// Reinitializes the module without waiting for the backoff. Used for explicit operator
     /// requests.
-    pub(super) fn reinitialize_at_once(&self) -> Result<(), Fault> {
+    pub(super) fn reinitialize_now(&self) -> Result<(), Fault> {
         self.initialize_again(lock(&self.backoff))
     }
 
@@ -160,7 +160,7 @@ impl Library {
         let pause = BACKOFF[backoff.failures.min(BACKOFF.len() - 1)];
         backoff.not_before = Some(Instant::now() + pause);
         backoff.failures += 1;
-        let Some(_exclusive) = self.calls.exclusive(DRAIN) else {
+        let Some(_exclusive) = self.calls.exclusive(DRAIN_TIMEOUT) else {
             return Err(Fault::Device("a call never came back from the module".to_owned()));
         };
         tracing::warn!(attempt = backoff.failures, "initializing the PKCS#11 module again");

@@ -10,11 +10,11 @@ use secrecy::SecretString;
 
 use super::faults::{classify, unusable};
 use super::library::Library;
-use crate::config::RefusedPin;
+use crate::config::RejectedPinPolicy;
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
 use crate::lock::lock;
-use crate::pin::{Attempt, Pins, Target, Verdict};
+use crate::pin::{LoginAttempt, LoginOutcome, LoginTarget, PinProvider};
 
 /// The login to one token. Callers of `find`, `ensure` and `open_session` must hold a
 /// [`Library::call`] guard. The other methods acquire their own.
@@ -27,7 +27,7 @@ pub(super) struct Login {
 
 struct State {
     session: Option<LoginSession>,
-    pins: Pins,
+    pins: PinProvider,
 }
 
 /// An idle session that keeps the login alive, since closing a token's last session logs out.
@@ -43,7 +43,7 @@ impl Login {
         library: Arc<Library>,
         label: String,
         serial: Option<String>,
-        pins: Pins,
+        pins: PinProvider,
     ) -> Self {
         Self { library, label, serial, state: Mutex::new(State { session: None, pins }) }
     }
@@ -119,12 +119,12 @@ impl Login {
         }
         // Reinitialize first, because a module may have cached the PIN that was valid when it was
         // initialized.
-        self.library.reinitialize_at_once()?;
+        self.library.reinitialize_now()?;
         let _call = self.library.call();
         let mut state = lock(&self.state);
-        state.pins.allow(RefusedPin::PresentOnce);
+        state.pins.set_retry_policy(RejectedPinPolicy::PresentOnce);
         let logged_in = self.log_in(&mut state);
-        state.pins.allow(RefusedPin::Withhold);
+        state.pins.set_retry_policy(RejectedPinPolicy::Withhold);
         logged_in.map(drop).map_err(fault)
     }
 
@@ -179,26 +179,28 @@ fn present_pins(
     context: &Pkcs11,
     slot: Slot,
     session: &Raw,
-    pins: &mut Pins,
+    pins: &mut PinProvider,
 ) -> Result<(), OpenError> {
     loop {
         let pin = pins.next()?;
         let token = context.get_token_info(slot).map_err(unusable)?;
-        let refused = pins.take_permission();
+        let refused = pins.take_retry_policy();
         check_flags(&token, refused)?;
         let presented = match pin {
             None => log_in(session, None),
             Some(pin) => {
-                let target = Target {
+                let target = LoginTarget {
                     label: token.label(),
                     serial: token.serial_number(),
-                    counts_failures: token.user_pin_count_low(),
+                    has_failed_logins: token.user_pin_count_low(),
                 };
-                Attempt::begin(pins.tries(), &target, &pin, refused).and_then(|attempt| {
-                    let presented = log_in(session, Some(&pin));
-                    attempt.end(verdict(&presented));
-                    presented
-                })
+                LoginAttempt::begin(pins.history_dir(), &target, &pin, refused).and_then(
+                    |attempt| {
+                        let presented = log_in(session, Some(&pin));
+                        attempt.end(verdict(&presented));
+                        presented
+                    },
+                )
             }
         };
         match presented {
@@ -210,21 +212,21 @@ fn present_pins(
 
 /// Fails if the token is locked or on its final login attempt. These flags can change, so the PIN
 /// is not recorded as rejected.
-fn check_flags(token: &TokenInfo, refused: RefusedPin) -> Result<(), OpenError> {
+fn check_flags(token: &TokenInfo, refused: RejectedPinPolicy) -> Result<(), OpenError> {
     if token.user_pin_locked() {
         return Err(OpenError::PinRefused("the token says that it is locked".to_owned()));
     }
-    if token.user_pin_final_try() && refused == RefusedPin::Withhold {
+    if token.user_pin_final_try() && refused == RejectedPinPolicy::Withhold {
         return Err(OpenError::LastTry);
     }
     Ok(())
 }
 
-fn verdict(presented: &Result<(), OpenError>) -> Verdict {
+fn verdict(presented: &Result<(), OpenError>) -> LoginOutcome {
     match presented {
-        Ok(()) => Verdict::Right,
-        Err(error) if error.is_about_pin() => Verdict::Refused,
-        Err(_) => Verdict::None,
+        Ok(()) => LoginOutcome::Accepted,
+        Err(error) if error.is_about_pin() => LoginOutcome::Rejected,
+        Err(_) => LoginOutcome::Inconclusive,
     }
 }
 
@@ -251,5 +253,9 @@ fn log_in(session: &Raw, pin: Option<&SecretString>) -> Result<(), OpenError> {
 #[expect(clippy::needless_pass_by_value, reason = "reads well in map_err")]
 fn fault(error: OpenError) -> Fault {
     let what = error.to_string();
-    if error.is_about_pin() { Fault::Final(HsmError::Device(what)) } else { Fault::Device(what) }
+    if error.is_about_pin() {
+        Fault::Permanent(HsmError::Device(what))
+    } else {
+        Fault::Device(what)
+    }
 }

@@ -12,17 +12,17 @@ use crypto::SecretBytes;
 use cryptoki::object::{Attribute, AttributeType, ObjectClass, ObjectHandle};
 
 use super::faults::classify;
-use super::objects::Objects;
+use super::objects::TokenObjects;
 use super::shares;
 use super::templates::kek as template;
-use super::templates::node_key::Role;
+use super::templates::node_key::NodeKeyRole;
 use crate::error::HsmError;
 use crate::fault::Fault;
 use crate::kek::memory_kek::MemoryKek;
 use crate::keys::KekId;
 
 pub(super) fn accept(
-    objects: &Objects,
+    objects: &TokenObjects,
     node: &str,
     kek: KekId,
     share: &[u8],
@@ -42,20 +42,20 @@ pub(super) fn accept(
 }
 
 /// Returns the cached KEK, loading it from the device if necessary.
-pub(super) fn cached(objects: &Objects, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
+pub(super) fn cached(objects: &TokenObjects, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
     let cached = objects.shared().memory_keks().get(&kek).cloned();
     cached.map_or_else(|| load(objects, kek), Ok)
 }
 
 /// Decrypts the KEK with the device and replaces any cached copy.
-pub(super) fn load(objects: &Objects, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
+pub(super) fn load(objects: &TokenObjects, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
     let opened = Arc::new(read(objects, kek)?.ok_or(Fault::Missing(HsmError::NoSuchKek(kek)))?);
     objects.shared().memory_keks().insert(kek, Arc::clone(&opened));
     Ok(opened)
 }
 
 /// Finds the encrypted copies of this KEK stored by any node that uses the token.
-pub(super) fn find(objects: &Objects, kek: KekId) -> Result<Vec<ObjectHandle>, Fault> {
+pub(super) fn find(objects: &TokenObjects, kek: KekId) -> Result<Vec<ObjectHandle>, Fault> {
     for search in template::sealed_searches(kek) {
         let found = objects.find_all(&search)?;
         if !found.is_empty() {
@@ -65,17 +65,17 @@ pub(super) fn find(objects: &Objects, kek: KekId) -> Result<Vec<ObjectHandle>, F
     Ok(Vec::new())
 }
 
-pub(super) fn forget(objects: &Objects, kek: KekId) -> Result<(), Fault> {
+pub(super) fn forget(objects: &TokenObjects, kek: KekId) -> Result<(), Fault> {
     objects.shared().memory_keks().remove(&kek);
     find(objects, kek)?.into_iter().try_for_each(|object| objects.destroy(object))
 }
 
 /// Returns the KEK from the first stored copy that this node can decrypt.
-fn read(objects: &Objects, kek: KekId) -> Result<Option<MemoryKek>, Fault> {
+fn read(objects: &TokenObjects, kek: KekId) -> Result<Option<MemoryKek>, Fault> {
     for object in find(objects, kek)? {
         match open(objects, object) {
             Ok(opened) => return Ok(Some(opened)),
-            Err(Fault::Final(HsmError::BadShare(why))) => {
+            Err(Fault::Permanent(HsmError::BadShare(why))) => {
                 tracing::debug!(%kek, why, "a share in the token is not for this node");
             }
             Err(fault) => return Err(fault),
@@ -84,7 +84,7 @@ fn read(objects: &Objects, kek: KekId) -> Result<Option<MemoryKek>, Fault> {
     Ok(None)
 }
 
-fn open(objects: &Objects, object: ObjectHandle) -> Result<MemoryKek, Fault> {
+fn open(objects: &TokenObjects, object: ObjectHandle) -> Result<MemoryKek, Fault> {
     let kinds = [AttributeType::Application, AttributeType::Value];
     let found = objects.raw().get_attributes(object, &kinds).map_err(|error| classify(&error))?;
     let (mut owner, mut share) = (None, Vec::new());
@@ -95,21 +95,21 @@ fn open(objects: &Objects, object: ObjectHandle) -> Result<MemoryKek, Fault> {
             share = bytes;
         }
     }
-    Ok(MemoryKek::new(&unseal(objects, &opener(objects, owner)?, &share)?)?)
+    Ok(MemoryKek::new(&unseal(objects, &unwrapping_node(objects, owner)?, &share)?)?)
 }
 
 /// Returns the node whose enrolment key decrypts a stored KEK: its recorded owner, or this node if
 /// the device did not keep the owner's name.
-fn opener(objects: &Objects, owner: Option<String>) -> Result<String, Fault> {
+fn unwrapping_node(objects: &TokenObjects, owner: Option<String>) -> Result<String, Fault> {
     if let Some(owner) = owner
-        && objects.find(ObjectClass::PRIVATE_KEY, Role::Enrolment.id(&owner))?.is_some()
+        && objects.find(ObjectClass::PRIVATE_KEY, NodeKeyRole::Enrolment.id(&owner))?.is_some()
     {
         return Ok(owner);
     }
     objects.shared().node().ok_or(Fault::Missing(HsmError::NoIdentity))
 }
 
-fn unseal(objects: &Objects, node: &str, share: &[u8]) -> Result<SecretBytes, Fault> {
+fn unseal(objects: &TokenObjects, node: &str, share: &[u8]) -> Result<SecretBytes, Fault> {
     let opened = shares::open(objects, node, share, |oaep, private, ciphertext| {
         objects.raw().decrypt(oaep, private, ciphertext)
     })?;

@@ -5,10 +5,10 @@ use cryptoki::object::{Attribute, AttributeType, ObjectClass, ObjectHandle};
 use cryptoki::session::Session as Raw;
 
 use super::faults::classify;
-use super::objects::Objects;
-use super::profile::KekPlace;
-use super::templates::node_key::{self, Role};
-use super::templates::object::{self, Storage};
+use super::objects::TokenObjects;
+use super::profile::KekLocation;
+use super::templates::node_key::{self, NodeKeyRole};
+use super::templates::object::{self, ObjectLifetime};
 use super::templates::optional;
 use super::{enforcement, stored_keks};
 use crate::error::HsmError;
@@ -16,14 +16,14 @@ use crate::fault::Fault;
 use crate::keys::NodeKeys;
 use crate::spki;
 
-const ROLES: [Role; 2] = [Role::Enrolment, Role::Identity];
+const ROLES: [NodeKeyRole; 2] = [NodeKeyRole::Enrolment, NodeKeyRole::Identity];
 
 /// Finds or creates the node's keys. If the token is rejected as insecure, new keys are deleted,
 /// because they would stay weak even after the token is fixed.
-pub(super) fn find_or_create(objects: &Objects, name: &str) -> Result<NodeKeys, Fault> {
-    let is_new = objects.find(ObjectClass::PRIVATE_KEY, Role::Enrolment.id(name))?.is_none();
+pub(super) fn find_or_create(objects: &TokenObjects, name: &str) -> Result<NodeKeys, Fault> {
+    let is_new = objects.find(ObjectClass::PRIVATE_KEY, NodeKeyRole::Enrolment.id(name))?.is_none();
     let keys = find_or_create_each(objects, name);
-    if is_new && matches!(keys, Err(Fault::Final(HsmError::Refused(_)))) {
+    if is_new && matches!(keys, Err(Fault::Permanent(HsmError::Refused(_)))) {
         for role in ROLES {
             for class in [ObjectClass::PRIVATE_KEY, ObjectClass::PUBLIC_KEY] {
                 let found = objects.find_all(&object::search(class, role.id(name)))?;
@@ -34,7 +34,7 @@ pub(super) fn find_or_create(objects: &Objects, name: &str) -> Result<NodeKeys, 
     keys
 }
 
-fn find_or_create_each(objects: &Objects, name: &str) -> Result<NodeKeys, Fault> {
+fn find_or_create_each(objects: &TokenObjects, name: &str) -> Result<NodeKeys, Fault> {
     for role in ROLES {
         if objects.find(ObjectClass::PRIVATE_KEY, role.id(name))?.is_none() {
             create(objects, role, name)?;
@@ -42,15 +42,15 @@ fn find_or_create_each(objects: &Objects, name: &str) -> Result<NodeKeys, Fault>
         check(objects, role, name)?;
     }
     let keys = public_keys(objects, name)?;
-    let private = objects.private_key(Role::Enrolment, name)?;
+    let private = objects.private_key(NodeKeyRole::Enrolment, name)?;
     check_enforcement(objects, private, &keys.enrolment_spki)?;
     Ok(keys)
 }
 
-fn create(objects: &Objects, role: Role, name: &str) -> Result<(), Fault> {
+fn create(objects: &TokenObjects, role: NodeKeyRole, name: &str) -> Result<(), Fault> {
     match role {
-        Role::Enrolment => create_enrolment(objects, name, Storage::Token).map(drop),
-        Role::Identity => {
+        NodeKeyRole::Enrolment => create_enrolment(objects, name, ObjectLifetime::Token).map(drop),
+        NodeKeyRole::Identity => {
             let public = node_key::identity_public(name);
             let private = node_key::identity_private(name);
             generate(objects.raw(), &Mechanism::EccKeyPairGen, &public, &private).map(drop)
@@ -60,9 +60,9 @@ fn create(objects: &Objects, role: Role, name: &str) -> Result<(), Fault> {
 
 /// Generates the enrolment key pair and returns the public and private handles, in that order.
 pub(super) fn create_enrolment(
-    objects: &Objects,
+    objects: &TokenObjects,
     name: &str,
-    storage: Storage,
+    storage: ObjectLifetime,
 ) -> Result<(ObjectHandle, ObjectHandle), Fault> {
     check_size(objects)?;
     let public = node_key::enrolment_public(name, storage);
@@ -71,9 +71,9 @@ pub(super) fn create_enrolment(
 }
 
 /// Checks that the device can generate large enough RSA keys.
-pub(super) fn check_size(objects: &Objects) -> Result<(), Fault> {
+pub(super) fn check_size(objects: &TokenObjects) -> Result<(), Fault> {
     if let Some(bits @ 1024..node_key::RSA_BITS) = objects.profile().rsa_bits_max {
-        return Err(Fault::Final(HsmError::Refused(format!(
+        return Err(Fault::Permanent(HsmError::Refused(format!(
             "it makes RSA keys of {bits} bits at most, and {} are needed",
             node_key::RSA_BITS
         ))));
@@ -90,7 +90,7 @@ fn generate(
     let generate = |[public, private]: [Vec<Attribute>; 2]| {
         raw.generate_key_pair(mechanism, &public, &private)
     };
-    Ok(optional::make([public, private], generate, |(public, private)| {
+    Ok(optional::create_with_fallback([public, private], generate, |(public, private)| {
         for key in [public, private] {
             let _ = raw.destroy_object(key);
         }
@@ -98,18 +98,18 @@ fn generate(
 }
 
 /// Checks that a private key has the required attributes.
-pub(super) fn check(objects: &Objects, role: Role, name: &str) -> Result<(), Fault> {
+pub(super) fn check(objects: &TokenObjects, role: NodeKeyRole, name: &str) -> Result<(), Fault> {
     let what = match role {
-        Role::Enrolment => "the enrolment key",
-        Role::Identity => "the identity key",
+        NodeKeyRole::Enrolment => "the enrolment key",
+        NodeKeyRole::Identity => "the identity key",
     };
-    let expected = role.expected(objects.shared().kek_place());
-    objects.expect(objects.private_key(role, name)?, what, &expected)
+    let expected = role.expected(objects.shared().kek_location());
+    objects.check_attributes(objects.private_key(role, name)?, what, &expected)
 }
 
 /// Tests which key attributes the device enforces, and stores the results in its profile.
 pub(super) fn check_enforcement(
-    objects: &Objects,
+    objects: &TokenObjects,
     private: ObjectHandle,
     enrolment_spki: &[u8],
 ) -> Result<(), Fault> {
@@ -120,39 +120,40 @@ pub(super) fn check_enforcement(
 }
 
 /// Notes in the profile which other nodes have keys in this token.
-pub(super) fn note_sharers(objects: &Objects, name: &str) -> Result<(), Fault> {
+pub(super) fn record_other_nodes(objects: &TokenObjects, name: &str) -> Result<(), Fault> {
     let private = [Attribute::Class(ObjectClass::PRIVATE_KEY), Attribute::Token(true)];
     let mut sharers = Vec::new();
     for key in objects.find_all(&private)? {
         let label = objects.raw().get_attributes(key, &[AttributeType::Label]);
         if let [Attribute::Label(label)] = &label.map_err(|error| classify(&error))?[..] {
-            sharers.extend(Role::Enrolment.name_in(label).filter(|other| other != name));
+            sharers.extend(NodeKeyRole::Enrolment.name_in(label).filter(|other| other != name));
         }
     }
     sharers.sort();
     let mut profile = objects.shared().profile();
-    if profile.sharers != sharers {
+    if profile.other_nodes != sharers {
         tracing::warn!(nodes = ?sharers, "other nodes also use this token: if it fails, they all fail together");
-        profile.sharers = sharers;
+        profile.other_nodes = sharers;
     }
     Ok(())
 }
 
 /// How many KEKs the token holds.
-pub(super) fn count_keks(objects: &Objects) -> Result<usize, Fault> {
-    let class = match objects.shared().kek_place() {
-        KekPlace::Device(_) => ObjectClass::SECRET_KEY,
-        KekPlace::Memory => ObjectClass::DATA,
+pub(super) fn count_keks(objects: &TokenObjects) -> Result<usize, Fault> {
+    let class = match objects.shared().kek_location() {
+        KekLocation::Device(_) => ObjectClass::SECRET_KEY,
+        KekLocation::Memory => ObjectClass::DATA,
     };
     stored_keks::count(objects.raw(), class).map_err(|error| classify(&error))
 }
 
-pub(super) fn public_keys(objects: &Objects, name: &str) -> Result<NodeKeys, Fault> {
-    let public = |role: Role| {
+pub(super) fn public_keys(objects: &TokenObjects, name: &str) -> Result<NodeKeys, Fault> {
+    let public = |role: NodeKeyRole| {
         objects.find(ObjectClass::PUBLIC_KEY, role.id(name))?.ok_or_else(no_public_half)
     };
-    let enrolment_spki = rsa_spki(objects, public(Role::Enrolment)?)?;
-    let identity = objects.raw().get_attributes(public(Role::Identity)?, &[AttributeType::EcPoint]);
+    let enrolment_spki = rsa_spki(objects, public(NodeKeyRole::Enrolment)?)?;
+    let identity =
+        objects.raw().get_attributes(public(NodeKeyRole::Identity)?, &[AttributeType::EcPoint]);
     let identity_spki = match &identity.map_err(|error| classify(&error))?[..] {
         [Attribute::EcPoint(point)] => spki::p256(point).ok_or_else(no_public_half)?,
         _ => return Err(no_public_half()),
@@ -161,7 +162,7 @@ pub(super) fn public_keys(objects: &Objects, name: &str) -> Result<NodeKeys, Fau
     Ok(NodeKeys { enrolment_spki, identity_spki })
 }
 
-pub(super) fn rsa_spki(objects: &Objects, public: ObjectHandle) -> Result<Vec<u8>, Fault> {
+pub(super) fn rsa_spki(objects: &TokenObjects, public: ObjectHandle) -> Result<Vec<u8>, Fault> {
     let kinds = [AttributeType::Modulus, AttributeType::PublicExponent];
     let found = objects.raw().get_attributes(public, &kinds);
     let (mut modulus, mut exponent) = (None, None);
@@ -177,5 +178,5 @@ pub(super) fn rsa_spki(objects: &Objects, public: ObjectHandle) -> Result<Vec<u8
 }
 
 fn no_public_half() -> Fault {
-    Fault::Final(HsmError::Refused("a key pair has no public key".to_owned()))
+    Fault::Permanent(HsmError::Refused("a key pair has no public key".to_owned()))
 }

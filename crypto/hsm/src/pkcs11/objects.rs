@@ -7,19 +7,19 @@ use cryptoki::session::Session as Raw;
 
 use super::faults::{classify, is_stale};
 use super::profile::DeviceProfile;
-use super::shared::Shared;
-use super::templates::node_key::Role;
+use super::shared::SharedTokenState;
+use super::templates::node_key::NodeKeyRole;
 use super::templates::object;
 use crate::error::HsmError;
 use crate::fault::Fault;
 
-pub(super) struct Objects {
+pub(super) struct TokenObjects {
     raw: Option<Raw>,
-    shared: Arc<Shared>,
+    shared: Arc<SharedTokenState>,
 }
 
-impl Objects {
-    pub(super) fn new(raw: Raw, shared: Arc<Shared>) -> Self {
+impl TokenObjects {
+    pub(super) fn new(raw: Raw, shared: Arc<SharedTokenState>) -> Self {
         Self { raw: Some(raw), shared }
     }
 
@@ -27,7 +27,7 @@ impl Objects {
         self.raw.as_ref().expect("the session is closed only when it is dropped")
     }
 
-    pub(super) fn shared(&self) -> &Arc<Shared> {
+    pub(super) fn shared(&self) -> &Arc<SharedTokenState> {
         &self.shared
     }
 
@@ -57,7 +57,7 @@ impl Objects {
         match found[..] {
             [] => Ok(None),
             [one] => Ok(Some(one)),
-            _ => Err(Fault::Final(HsmError::Refused(format!(
+            _ => Err(Fault::Permanent(HsmError::Refused(format!(
                 "the token has {} objects with the same id",
                 found.len()
             )))),
@@ -73,14 +73,14 @@ impl Objects {
         }
     }
 
-    pub(super) fn private_key(&self, role: Role, name: &str) -> Result<ObjectHandle, Fault> {
+    pub(super) fn private_key(&self, role: NodeKeyRole, name: &str) -> Result<ObjectHandle, Fault> {
         self.find(ObjectClass::PRIVATE_KEY, role.id(name))?
             .ok_or(Fault::Missing(HsmError::NoIdentity))
     }
 
     /// Checks a key's attributes by reading them back, because devices do not always honour the
     /// template.
-    pub(super) fn expect(
+    pub(super) fn check_attributes(
         &self,
         key: ObjectHandle,
         what: &str,
@@ -97,7 +97,7 @@ impl Objects {
         match expected.iter().find(|attribute| !is_right(attribute)) {
             None => Ok(()),
             Some(attribute) => {
-                Err(Fault::Final(HsmError::Refused(format!("{what} must have {attribute:?}"))))
+                Err(Fault::Permanent(HsmError::Refused(format!("{what} must have {attribute:?}"))))
             }
         }
     }

@@ -4,16 +4,16 @@
 
 use std::time::{Duration, Instant};
 
-use crypto::share::Hash;
+use crypto::share::OaepHash;
 use cryptoki::mechanism::Mechanism;
 
 use super::faults::classify;
-use super::objects::Objects;
-use super::profile::{DeviceProfile, Enforcement, IvSource, KekPlace};
+use super::objects::TokenObjects;
+use super::profile::{DeviceProfile, Enforcement, IvSource, KekLocation};
 use super::templates::kek;
-use super::templates::node_key::Role;
-use super::templates::object::Storage;
-use super::token::Token;
+use super::templates::node_key::NodeKeyRole;
+use super::templates::object::ObjectLifetime;
+use super::token::Pkcs11Token;
 use super::{cipher, node_keys};
 use crate::error::HsmError;
 use crate::fault::Fault;
@@ -22,9 +22,9 @@ use crate::probe::report::Finding;
 const ROUNDS: u32 = 200;
 /// A token whose unwrap takes longer than this is reported as slow, because every key cache miss
 /// pays that latency.
-const SLOW: Duration = Duration::from_millis(20);
+const SLOW_THRESHOLD: Duration = Duration::from_millis(20);
 
-pub(crate) fn probe(token: &Token, node: &str, workers: usize) -> Vec<Finding> {
+pub(crate) fn probe(token: &Pkcs11Token, node: &str, workers: usize) -> Vec<Finding> {
     let mut findings = vec![Finding::good("login", "the PIN was presented once, and is right")];
     match examine_keys(token, node) {
         Ok(found) => findings.extend(found),
@@ -37,7 +37,7 @@ pub(crate) fn probe(token: &Token, node: &str, workers: usize) -> Vec<Finding> {
     findings
 }
 
-fn examine_keys(token: &Token, node: &str) -> Result<Vec<Finding>, Fault> {
+fn examine_keys(token: &Pkcs11Token, node: &str) -> Result<Vec<Finding>, Fault> {
     let mut session = token.open_session()?;
     let (_call, objects) = session.objects()?;
     let mut findings = vec![examine_node_keys(objects, node)?];
@@ -45,7 +45,7 @@ fn examine_keys(token: &Token, node: &str) -> Result<Vec<Finding>, Fault> {
         "KEKs of epochs",
         format!("{} are in it", node_keys::count_keks(objects)?),
     ));
-    if let KekPlace::Device(ivs) = objects.shared().kek_place()
+    if let KekLocation::Device(ivs) = objects.shared().kek_location()
         && ivs != IvSource::Repeated
     {
         findings.push(measure(objects, ivs)?);
@@ -55,33 +55,34 @@ fn examine_keys(token: &Token, node: &str) -> Result<Vec<Finding>, Fault> {
 
 /// Runs the attribute enforcement tests on the node's enrolment key, or on a temporary key if the
 /// node has none.
-fn examine_node_keys(objects: &Objects, node: &str) -> Result<Finding, Fault> {
+fn examine_node_keys(objects: &TokenObjects, node: &str) -> Result<Finding, Fault> {
     let what = "keys of the node";
     let has = |role| objects.private_key(role, node).is_ok();
-    let present = [Role::Enrolment, Role::Identity].map(has);
+    let present = [NodeKeyRole::Enrolment, NodeKeyRole::Identity].map(has);
     if present == [true, true] {
-        for role in [Role::Enrolment, Role::Identity] {
+        for role in [NodeKeyRole::Enrolment, NodeKeyRole::Identity] {
             node_keys::check(objects, role, node)?;
         }
         let spki = node_keys::public_keys(objects, node)?.enrolment_spki;
-        let private = objects.private_key(Role::Enrolment, node)?;
+        let private = objects.private_key(NodeKeyRole::Enrolment, node)?;
         node_keys::check_enforcement(objects, private, &spki)?;
         let found = format!("the keys of {node:?} are there and as they should be");
         return Ok(Finding::good(what, found));
     }
-    let (public, private) = match node_keys::create_enrolment(objects, node, Storage::Session) {
-        // Devices without AES-GCM may not support session keys, so defer the tests to the first
-        // startup.
-        Err(Fault::Final(HsmError::Refused(_)))
-            if objects.shared().kek_place() == KekPlace::Memory
-                && node_keys::check_size(objects).is_ok() =>
-        {
-            let found =
-                format!("none of {node:?} yet: they are made and tested at the first start");
-            return Ok(Finding::good(what, found));
-        }
-        created => created?,
-    };
+    let (public, private) =
+        match node_keys::create_enrolment(objects, node, ObjectLifetime::Session) {
+            // Devices without AES-GCM may not support session keys, so defer the tests to the first
+            // startup.
+            Err(Fault::Permanent(HsmError::Refused(_)))
+                if objects.shared().kek_location() == KekLocation::Memory
+                    && node_keys::check_size(objects).is_ok() =>
+            {
+                let found =
+                    format!("none of {node:?} yet: they are made and tested at the first start");
+                return Ok(Finding::good(what, found));
+            }
+            created => created?,
+        };
     let checked = node_keys::rsa_spki(objects, public)
         .and_then(|spki| node_keys::check_enforcement(objects, private, &spki));
     for key in [public, private] {
@@ -96,7 +97,7 @@ fn examine_node_keys(objects: &Objects, node: &str) -> Result<Finding, Fault> {
 }
 
 /// Measures the average time to unwrap a key, using sequential calls.
-fn measure(objects: &Objects, ivs: IvSource) -> Result<Finding, Fault> {
+fn measure(objects: &TokenObjects, ivs: IvSource) -> Result<Finding, Fault> {
     let (raw, fault) = (objects.raw(), |error| classify(&error));
     let template = kek::trial(objects.profile().limits_mechanisms());
     let key = raw.generate_key(&Mechanism::AesKeyGen, &template).map_err(fault)?;
@@ -105,7 +106,7 @@ fn measure(objects: &Objects, ivs: IvSource) -> Result<Finding, Fault> {
         let start = Instant::now();
         for _ in 0..ROUNDS {
             drop(cipher::open(raw, key, &sealed, b"trial")?);
-            if start.elapsed() > SLOW * ROUNDS {
+            if start.elapsed() > SLOW_THRESHOLD * ROUNDS {
                 break;
             }
         }
@@ -114,11 +115,15 @@ fn measure(objects: &Objects, ivs: IvSource) -> Result<Finding, Fault> {
     let _ = raw.destroy_object(key);
     let each: Duration = timed.map_err(fault)?;
     let found = format!("{each:.1?} to unwrap a key, one call at a time");
-    Ok(if each > SLOW { Finding::weak("speed", found) } else { Finding::good("speed", found) })
+    Ok(if each > SLOW_THRESHOLD {
+        Finding::weak("speed", found)
+    } else {
+        Finding::good("speed", found)
+    })
 }
 
 /// Opens as many sessions as there will be workers, and closes them again.
-fn count_sessions(token: &Token, workers: usize) -> Finding {
+fn count_sessions(token: &Pkcs11Token, workers: usize) -> Finding {
     let what = "sessions";
     let _call = token.login().library().call();
     let mut open = Vec::new();
@@ -148,28 +153,30 @@ fn count_sessions(token: &Token, workers: usize) -> Finding {
 }
 
 fn describe(profile: &DeviceProfile) -> Vec<Finding> {
-    let kek = match profile.kek_place {
-        KekPlace::Device(IvSource::Given) => "AES-256-GCM, with IVs of its generator (suite 1)",
-        KekPlace::Device(IvSource::Written) => {
+    let kek = match profile.kek_location {
+        KekLocation::Device(IvSource::Host) => "AES-256-GCM, with IVs of its generator (suite 1)",
+        KekLocation::Device(IvSource::Written) => {
             "AES-256-GCM, with IVs of 12 bytes that it makes (suite 2)"
         }
-        KekPlace::Device(IvSource::Appended | IvSource::Omitted) => {
+        KekLocation::Device(IvSource::Appended | IvSource::Omitted) => {
             "AES-256-GCM, with IVs of 16 bytes that it makes (suite 2)"
         }
-        KekPlace::Device(IvSource::Repeated) => "AES-256-GCM to open only: it uses an IV twice",
-        KekPlace::Memory => "no AES-GCM: the KEK is sealed to it, and in the memory of the node",
+        KekLocation::Device(IvSource::Repeated) => "AES-256-GCM to open only: it uses an IV twice",
+        KekLocation::Memory => "no AES-GCM: the KEK is sealed to it, and in the memory of the node",
     };
     let oaep = match profile.oaep {
-        Hash::Sha256 => Finding::good("RSA-OAEP", "with SHA-256"),
-        Hash::Sha1 => Finding::weak("RSA-OAEP", "with SHA-1 only, which policy scanners object to"),
+        OaepHash::Sha256 => Finding::good("RSA-OAEP", "with SHA-256"),
+        OaepHash::Sha1 => {
+            Finding::weak("RSA-OAEP", "with SHA-1 only, which policy scanners object to")
+        }
     };
-    let wrapping = if profile.kek_place == KekPlace::Device(IvSource::Repeated) {
+    let wrapping = if profile.kek_location == KekLocation::Device(IvSource::Repeated) {
         Finding::weak("wrapping", kek)
     } else {
         Finding::good("wrapping", kek)
     };
     let mut findings = vec![wrapping, oaep];
-    if profile.kek_place != KekPlace::Memory {
+    if profile.kek_location != KekLocation::Memory {
         let mechanisms = describe_enforcement(profile.allowed_mechanisms);
         findings.push(Finding::good("CKA_ALLOWED_MECHANISMS", mechanisms));
         let template = describe_enforcement(profile.unwrap_template);

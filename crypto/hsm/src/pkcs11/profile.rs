@@ -7,41 +7,41 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crypto::share::Hash;
-use crypto::wrapped::Suite;
+use crypto::share::OaepHash;
+use crypto::wrapped::WrapSuite;
 
 use crate::error::HsmError;
 use crate::metrics::REPLACE;
-use crate::weakness::Accept;
+use crate::weakness::TokenWeakness;
 
 #[derive(Clone, Debug)]
 pub(super) struct DeviceProfile {
     /// The name and the versions of the module.
     module: String,
-    pub(super) kek_place: KekPlace,
+    pub(super) kek_location: KekLocation,
     /// The strongest OAEP hash that the device supports for unwrapping KEKs.
-    pub(super) oaep: Hash,
+    pub(super) oaep: OaepHash,
     pub(super) allowed_mechanisms: Enforcement,
     pub(super) unwrap_template: Enforcement,
-    pub(super) unwrap: UnwrapForm,
+    pub(super) unwrap: UnwrapAttributes,
     /// The maximum RSA key size that the device reports.
     pub(super) rsa_bits_max: Option<u64>,
     /// The mechanism number of AES key wrap with padding, if the device supports it. It is only
     /// reported, not used.
     pub(super) padded_wrap: Option<&'static str>,
-    accept: BTreeSet<Accept>,
+    accept: BTreeSet<TokenWeakness>,
     /// The detected weaknesses that the operator has accepted, with descriptions.
-    weaknesses: Vec<(Accept, String)>,
+    weaknesses: Vec<(TokenWeakness, String)>,
     /// Weaknesses that would disqualify a new token, but are tolerated because this one already
     /// holds a KEK.
-    found: Vec<String>,
+    replacement_reasons: Vec<String>,
     /// The other nodes whose keys are in the token.
-    pub(super) sharers: Vec<String>,
+    pub(super) other_nodes: Vec<String>,
 }
 
 /// Where encryption with the KEK takes place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum KekPlace {
+pub(super) enum KekLocation {
     Device(IvSource),
     /// The KEK is used in process memory. At rest it is stored in the token, encrypted to the
     /// enrolment key.
@@ -52,7 +52,7 @@ pub(super) enum KekPlace {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum IvSource {
     /// This process supplies the IV, using random bytes from the device.
-    Given,
+    Host,
     /// The device generates a 12-byte IV and writes it into the zeroed parameter buffer.
     Written,
     /// The device generates a 16-byte IV and appends it to the ciphertext.
@@ -65,7 +65,8 @@ pub(super) enum IvSource {
 
 impl IvSource {
     /// The IV sources to try, in order of preference.
-    pub(super) const TRIED: [Self; 4] = [Self::Given, Self::Written, Self::Appended, Self::Omitted];
+    pub(super) const CANDIDATES: [Self; 4] =
+        [Self::Host, Self::Written, Self::Appended, Self::Omitted];
 }
 
 /// Whether a device enforces an attribute.
@@ -80,14 +81,14 @@ pub(super) enum Enforcement {
 
 /// Which optional attributes a device requires when it unwraps a KEK.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct UnwrapForm {
+pub(super) struct UnwrapAttributes {
     /// `CKA_MODIFIABLE = false`, which not every device accepts.
     pub(super) modifiable: bool,
     /// `CKA_VALUE_LEN`, which SoftHSM refuses and older Lunas require.
     pub(super) value_len: bool,
 }
 
-impl UnwrapForm {
+impl UnwrapAttributes {
     /// All combinations of the optional unwrap attributes, strictest first.
     pub(super) const ALL: [Self; 4] = [
         Self { modifiable: true, value_len: false },
@@ -102,26 +103,30 @@ impl DeviceProfile {
     pub(super) fn untested(
         module: String,
         padded_wrap: Option<&'static str>,
-        accept: BTreeSet<Accept>,
+        accept: BTreeSet<TokenWeakness>,
     ) -> Self {
         Self {
             module,
-            kek_place: KekPlace::Memory,
-            oaep: Hash::Sha1,
+            kek_location: KekLocation::Memory,
+            oaep: OaepHash::Sha1,
             allowed_mechanisms: Enforcement::Untested,
             unwrap_template: Enforcement::Untested,
-            unwrap: UnwrapForm::ALL[1],
+            unwrap: UnwrapAttributes::ALL[1],
             rsa_bits_max: None,
             padded_wrap,
             accept,
             weaknesses: Vec::new(),
-            found: Vec::new(),
-            sharers: Vec::new(),
+            replacement_reasons: Vec::new(),
+            other_nodes: Vec::new(),
         }
     }
 
     /// Records a weakness if the operator has accepted it; refuses the token otherwise.
-    pub(super) fn add_weakness(&mut self, weakness: Accept, what: &str) -> Result<(), HsmError> {
+    pub(super) fn add_weakness(
+        &mut self,
+        weakness: TokenWeakness,
+        what: &str,
+    ) -> Result<(), HsmError> {
         if !self.accept.contains(&weakness) {
             return Err(HsmError::Refused(format!(
                 "{what} (SECURITY.md explains the risk; to use the token anyway, set hsm.accept \
@@ -141,9 +146,9 @@ impl DeviceProfile {
     /// Like [`DeviceProfile::add_weakness`], but only warns if the token already holds a KEK. Used
     /// for checks that older releases lacked, so that an upgrade does not make existing keys
     /// unusable.
-    pub(super) fn add_found(
+    pub(super) fn add_weakness_or_warn(
         &mut self,
-        weakness: Accept,
+        weakness: TokenWeakness,
         what: &str,
         is_in_use: bool,
     ) -> Result<(), HsmError> {
@@ -151,30 +156,30 @@ impl DeviceProfile {
         if added.is_ok() || !is_in_use {
             return added;
         }
-        self.found_in_use(what);
+        self.flag_for_replacement(what);
         Ok(())
     }
 
     /// Flags a token that already holds a KEK for replacement, because of a weakness that would
     /// disqualify a new token.
-    pub(super) fn found_in_use(&mut self, what: &str) {
-        if !self.found.iter().any(|known| known == what) {
+    pub(super) fn flag_for_replacement(&mut self, what: &str) {
+        if !self.replacement_reasons.iter().any(|known| known == what) {
             tracing::warn!("the token is in use and should be replaced: {what}");
-            self.found.push(what.to_owned());
+            self.replacement_reasons.push(what.to_owned());
             REPLACE.set(true);
         }
     }
 
-    pub(super) fn weaknesses(&self) -> &[(Accept, String)] {
+    pub(super) fn weaknesses(&self) -> &[(TokenWeakness, String)] {
         &self.weaknesses
     }
 
-    pub(super) fn suite(&self) -> Suite {
-        match self.kek_place {
-            KekPlace::Device(IvSource::Given) | KekPlace::Memory => Suite::GivenIv,
-            KekPlace::Device(
+    pub(super) fn suite(&self) -> WrapSuite {
+        match self.kek_location {
+            KekLocation::Device(IvSource::Host) | KekLocation::Memory => WrapSuite::HostIv,
+            KekLocation::Device(
                 IvSource::Written | IvSource::Appended | IvSource::Omitted | IvSource::Repeated,
-            ) => Suite::ChosenIv,
+            ) => WrapSuite::DeviceIv,
         }
     }
 
@@ -186,20 +191,20 @@ impl DeviceProfile {
 
 impl fmt::Display for DeviceProfile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kek = match self.kek_place {
-            KekPlace::Device(IvSource::Given) => "AES-256-GCM with IVs of its generator",
-            KekPlace::Device(IvSource::Written) => {
+        let kek = match self.kek_location {
+            KekLocation::Device(IvSource::Host) => "AES-256-GCM with IVs of its generator",
+            KekLocation::Device(IvSource::Written) => {
                 "AES-256-GCM with IVs that it chooses (12 bytes)"
             }
-            KekPlace::Device(IvSource::Appended | IvSource::Omitted) => {
+            KekLocation::Device(IvSource::Appended | IvSource::Omitted) => {
                 "AES-256-GCM with IVs that it appends (16 bytes)"
             }
-            KekPlace::Device(IvSource::Repeated) => "AES-256-GCM TO OPEN ONLY",
-            KekPlace::Memory => "no AES-GCM: THE KEK IS IN MEMORY",
+            KekLocation::Device(IvSource::Repeated) => "AES-256-GCM TO OPEN ONLY",
+            KekLocation::Memory => "no AES-GCM: THE KEK IS IN MEMORY",
         };
         let hash = match self.oaep {
-            Hash::Sha1 => "SHA-1",
-            Hash::Sha256 => "SHA-256",
+            OaepHash::Sha1 => "SHA-1",
+            OaepHash::Sha256 => "SHA-256",
         };
         write!(f, "{}; {kek}; RSA-OAEP {hash}", self.module)?;
         if [self.unwrap_template, self.allowed_mechanisms] == [Enforcement::Enforced; 2] {
@@ -211,11 +216,11 @@ impl fmt::Display for DeviceProfile {
         for (accepted, what) in &self.weaknesses {
             write!(f, "; ACCEPTED {accepted}: {what}")?;
         }
-        for what in &self.found {
+        for what in &self.replacement_reasons {
             write!(f, "; REPLACE THIS TOKEN: {what}")?;
         }
-        if !self.sharers.is_empty() {
-            write!(f, "; SHARED WITH {}: they fail together", self.sharers.join(", "))?;
+        if !self.other_nodes.is_empty() {
+            write!(f, "; SHARED WITH {}: they fail together", self.other_nodes.join(", "))?;
         }
         Ok(())
     }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crypto::{Sealed, SecretBytes, sha256};
+use crypto::{GcmCiphertext, SecretBytes, sha256};
 use cryptoki::object::ObjectClass;
 use cryptoki::session::Session as Raw;
 
@@ -14,15 +14,15 @@ use super::device_keks::{self, DeviceKeks};
 use super::faults::classify;
 use super::identity::IdentityKey;
 use super::library::Library;
-use super::objects::Objects;
-use super::profile::KekPlace;
-use super::shared::Shared;
-use super::templates::node_key::Role;
+use super::objects::TokenObjects;
+use super::profile::KekLocation;
+use super::shared::SharedTokenState;
+use super::templates::node_key::NodeKeyRole;
 use super::{cipher, memory_keks, node_keys};
 use crate::contract::Session;
 use crate::fault::Fault;
 use crate::kek::memory_kek;
-use crate::keys::{KekId, MadeEpoch, NodeKeys};
+use crate::keys::{GeneratedKek, KekId, NodeKeys};
 
 pub(super) struct TokenSession {
     library: Arc<Library>,
@@ -34,21 +34,21 @@ pub(super) struct TokenSession {
 /// The session's key handles. They are a separate struct so that they can be borrowed mutably while
 /// a library guard is held.
 struct SessionKeys {
-    objects: Objects,
+    objects: TokenObjects,
     keks: DeviceKeks,
     identity: IdentityKey,
 }
 
 impl TokenSession {
     /// Wraps an open session. The caller must hold the library's call guard.
-    pub(super) fn new(raw: Raw, library: Arc<Library>, shared: Arc<Shared>) -> Self {
-        let objects = Objects::new(raw, shared);
+    pub(super) fn new(raw: Raw, library: Arc<Library>, shared: Arc<SharedTokenState>) -> Self {
+        let objects = TokenObjects::new(raw, shared);
         let (keks, identity) = (DeviceKeks::default(), IdentityKey::default());
         let initialization = library.initialization();
         Self { library, initialization, keys: SessionKeys { objects, keks, identity } }
     }
 
-    pub(super) fn objects(&mut self) -> Result<(CallGuard<'_>, &Objects), Fault> {
+    pub(super) fn objects(&mut self) -> Result<(CallGuard<'_>, &TokenObjects), Fault> {
         self.begin().map(|(call, keys)| (call, &keys.objects))
     }
 
@@ -63,8 +63,8 @@ impl TokenSession {
         Ok((call, &mut self.keys))
     }
 
-    fn kek_place(&self) -> KekPlace {
-        self.keys.objects.shared().kek_place()
+    fn kek_location(&self) -> KekLocation {
+        self.keys.objects.shared().kek_location()
     }
 }
 
@@ -83,7 +83,7 @@ impl Session for TokenSession {
         let _creation = shared.creation();
         let (_call, objects) = self.objects()?;
         let keys = node_keys::find_or_create(objects, name)?;
-        node_keys::note_sharers(objects, name)?;
+        node_keys::record_other_nodes(objects, name)?;
         shared.set_node(name);
         Ok(keys)
     }
@@ -93,17 +93,17 @@ impl Session for TokenSession {
         identity.sign(objects, name, &sha256(message))
     }
 
-    fn make_epoch(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<MadeEpoch, Fault> {
-        match self.kek_place() {
-            KekPlace::Device(ivs) => {
+    fn generate_kek(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<GeneratedKek, Fault> {
+        match self.kek_location() {
+            KekLocation::Device(ivs) => {
                 let (_call, objects) = self.objects()?;
                 device_keks::make_epoch(objects, ivs, kek, recipients)
             }
-            KekPlace::Memory => memory_kek::make_epoch(kek, &self.random(32)?, recipients),
+            KekLocation::Memory => memory_kek::make_epoch(kek, &self.random(32)?, recipients),
         }
     }
 
-    fn accept_share(
+    fn import_kek(
         &mut self,
         name: &str,
         kek: KekId,
@@ -113,61 +113,66 @@ impl Session for TokenSession {
         let shared = Arc::clone(self.keys.objects.shared());
         let _creation = shared.creation();
         let (_call, SessionKeys { objects, keks, .. }) = self.begin()?;
-        match shared.kek_place() {
-            KekPlace::Device(_) => keks.accept(objects, name, kek, share, canary)?,
-            KekPlace::Memory => memory_keks::accept(objects, name, kek, share, canary)?,
+        match shared.kek_location() {
+            KekLocation::Device(_) => keks.accept(objects, name, kek, share, canary)?,
+            KekLocation::Memory => memory_keks::accept(objects, name, kek, share, canary)?,
         }
         // A new KEK often means that a node has joined, so recheck which nodes share this token.
-        node_keys::note_sharers(objects, name)
+        node_keys::record_other_nodes(objects, name)
     }
 
-    fn holds(&mut self, kek: KekId) -> Result<bool, Fault> {
-        let place = self.kek_place();
+    fn has_kek(&mut self, kek: KekId) -> Result<bool, Fault> {
+        let place = self.kek_location();
         let (_call, objects) = self.objects()?;
         let found = match place {
-            KekPlace::Device(_) => device_keks::find(objects, kek)?,
-            KekPlace::Memory => memory_keks::find(objects, kek)?,
+            KekLocation::Device(_) => device_keks::find(objects, kek)?,
+            KekLocation::Memory => memory_keks::find(objects, kek)?,
         };
         Ok(!found.is_empty())
     }
 
-    fn forget(&mut self, kek: KekId) -> Result<(), Fault> {
-        let place = self.kek_place();
+    fn destroy_kek(&mut self, kek: KekId) -> Result<(), Fault> {
+        let place = self.kek_location();
         let (_call, SessionKeys { objects, keks, .. }) = self.begin()?;
         match place {
-            KekPlace::Device(_) => keks.forget(objects, kek),
-            KekPlace::Memory => memory_keks::forget(objects, kek),
+            KekLocation::Device(_) => keks.forget(objects, kek),
+            KekLocation::Memory => memory_keks::forget(objects, kek),
         }
     }
 
-    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<Sealed, Fault> {
-        let place = self.kek_place();
+    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<GcmCiphertext, Fault> {
+        let place = self.kek_location();
         let (_call, SessionKeys { objects, keks, .. }) = self.begin()?;
         match place {
-            KekPlace::Device(ivs) => keks.wrap(objects, ivs, kek, key, aad),
-            KekPlace::Memory => memory_keks::cached(objects, kek)?.seal(key, aad),
+            KekLocation::Device(ivs) => keks.wrap(objects, ivs, kek, key, aad),
+            KekLocation::Memory => memory_keks::cached(objects, kek)?.seal(key, aad),
         }
     }
 
-    fn unwrap(&mut self, kek: KekId, sealed: &Sealed, aad: &[u8]) -> Result<SecretBytes, Fault> {
+    fn unwrap(
+        &mut self,
+        kek: KekId,
+        sealed: &GcmCiphertext,
+        aad: &[u8],
+    ) -> Result<SecretBytes, Fault> {
         // Validate the lengths here, because SoftHSM accepts an empty IV.
-        if !matches!(sealed.iv.len(), 12 | 16) || sealed.ciphertext.len() < cipher::TAG {
-            return Err(Fault::Suspect("the blob is too short".to_owned()));
+        if !matches!(sealed.iv.len(), 12 | 16) || sealed.ciphertext.len() < cipher::TAG_LEN {
+            return Err(Fault::DecryptFailed("the blob is too short".to_owned()));
         }
-        let place = self.kek_place();
+        let place = self.kek_location();
         let (_call, SessionKeys { objects, keks, .. }) = self.begin()?;
         match place {
-            KekPlace::Device(_) => keks.unwrap(objects, kek, sealed, aad),
-            KekPlace::Memory => memory_keks::cached(objects, kek)?.open(sealed, aad),
+            KekLocation::Device(_) => keks.unwrap(objects, kek, sealed, aad),
+            KekLocation::Memory => memory_keks::cached(objects, kek)?.open(sealed, aad),
         }
     }
 
     fn refresh(&mut self, kek: KekId) -> Result<(), Fault> {
-        let place = self.kek_place();
+        let place = self.kek_location();
         let (_call, objects) = self.objects()?;
         match place {
-            KekPlace::Device(_) => Ok(()),
-            KekPlace::Memory => memory_keks::load(objects, kek).map(drop),
+            KekLocation::Device(_) => Ok(()),
+            KekLocation::Memory => memory_keks::load(objects, kek).map(drop),
         }
     }
 
@@ -179,6 +184,6 @@ impl Session for TokenSession {
 
     fn has_identity(&mut self, name: &str) -> Result<bool, Fault> {
         let (_call, objects) = self.objects()?;
-        Ok(objects.find(ObjectClass::PRIVATE_KEY, Role::Identity.id(name))?.is_some())
+        Ok(objects.find(ObjectClass::PRIVATE_KEY, NodeKeyRole::Identity.id(name))?.is_some())
     }
 }

@@ -3,28 +3,28 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use super::profile::{DeviceProfile, KekPlace};
+use super::profile::{DeviceProfile, KekLocation};
 use crate::kek::memory_kek::MemoryKek;
 use crate::keys::KekId;
 use crate::lock::lock;
 
-pub(super) struct Shared {
+pub(super) struct SharedTokenState {
     creation: Mutex<()>,
     /// The node name under which this process's keys are stored.
     node: Mutex<Option<String>>,
     profile: Mutex<DeviceProfile>,
     /// Whether the KEK is used in the device or in memory. Fixed while the token is open.
-    kek_place: KekPlace,
+    kek_location: KekLocation,
     /// The cache of decrypted KEKs, used only for devices without AES-GCM.
     memory_keks: Mutex<HashMap<KekId, Arc<MemoryKek>>>,
 }
 
-impl Shared {
+impl SharedTokenState {
     pub(super) fn new(profile: DeviceProfile) -> Self {
         Self {
             creation: Mutex::default(),
             node: Mutex::default(),
-            kek_place: profile.kek_place,
+            kek_location: profile.kek_location,
             profile: Mutex::new(profile),
             memory_keks: Mutex::default(),
         }
@@ -48,8 +48,8 @@ impl Shared {
         lock(&self.profile)
     }
 
-    pub(super) fn kek_place(&self) -> KekPlace {
-        self.kek_place
+    pub(super) fn kek_location(&self) -> KekLocation {
+        self.kek_location
     }
 
     pub(super) fn memory_keks(&self) -> MutexGuard<'_, HashMap<KekId, Arc<MemoryKek>>> {

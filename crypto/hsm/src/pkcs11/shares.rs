@@ -1,15 +1,15 @@
 //! Wraps a KEK to a node's enrolment key, and unwraps KEKs with this node's enrolment key.
 
-use crypto::share::{self, Hash};
+use crypto::share::{self, OaepHash};
 use cryptoki::error::Error;
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, ObjectHandle};
 use cryptoki::session::Session as Raw;
 
 use super::cipher::oaep;
-use super::faults::{classify, suspect};
-use super::objects::Objects;
-use super::templates::node_key::{self, Role};
+use super::faults::{classify, classify_decrypt_error};
+use super::objects::TokenObjects;
+use super::templates::node_key::{self, NodeKeyRole};
 use super::templates::optional;
 use crate::error::HsmError;
 use crate::fault::Fault;
@@ -18,7 +18,7 @@ use crate::spki;
 /// Wraps a key in this session to an external RSA public key.
 pub(super) fn wrap_to(
     raw: &Raw,
-    hash: Hash,
+    hash: OaepHash,
     recipient: &[u8],
     key: ObjectHandle,
 ) -> Result<Vec<u8>, Fault> {
@@ -26,7 +26,7 @@ pub(super) fn wrap_to(
     let template = node_key::recipient(modulus, exponent);
     let import = |[template]: [Vec<Attribute>; 1]| raw.create_object(&template);
     let destroy = |key| drop(raw.destroy_object(key));
-    let public = optional::make([&template], import, destroy)?;
+    let public = optional::create_with_fallback([&template], import, destroy)?;
     let wrapped = raw.wrap_key(&oaep(hash), public, key);
     let _ = raw.destroy_object(public);
     wrapped.map_err(|error| classify(&error))
@@ -35,23 +35,24 @@ pub(super) fn wrap_to(
 /// Parses a wrapped KEK and passes the OAEP mechanism, the enrolment key and the ciphertext to
 /// `open`, which unwraps or decrypts it.
 pub(super) fn open<T>(
-    objects: &Objects,
+    objects: &TokenObjects,
     name: &str,
     share: &[u8],
     open: impl Fn(&Mechanism<'_>, ObjectHandle, &[u8]) -> Result<T, Error>,
 ) -> Result<T, Fault> {
-    let bad = |what: String| Fault::Final(HsmError::BadShare(what));
+    let bad = |what: String| Fault::Permanent(HsmError::BadShare(what));
     let (hash, ciphertext) = share::parse(share).map_err(|error| bad(error.to_string()))?;
-    let private = objects.private_key(Role::Enrolment, name)?;
-    let attempt = || open(&oaep(hash), private, ciphertext).map_err(|error| suspect(&error));
+    let private = objects.private_key(NodeKeyRole::Enrolment, name)?;
+    let attempt =
+        || open(&oaep(hash), private, ciphertext).map_err(|error| classify_decrypt_error(&error));
     // Devices use the same error codes for a bad ciphertext and an internal failure. The device has
     // just answered a key lookup, so two failures in a row mean that the ciphertext is bad.
     let opened = match attempt() {
-        Err(Fault::Suspect(_)) => attempt(),
+        Err(Fault::DecryptFailed(_)) => attempt(),
         first => first,
     };
     match opened {
-        Err(Fault::Suspect(what)) => Err(bad(what)),
+        Err(Fault::DecryptFailed(what)) => Err(bad(what)),
         opened => opened,
     }
 }

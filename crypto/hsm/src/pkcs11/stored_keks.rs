@@ -13,7 +13,7 @@ pub(super) fn count(raw: &Raw, class: ObjectClass) -> Result<usize, Error> {
     let found = raw.find_objects(&[Attribute::Class(class), Attribute::Token(true)])?;
     let ours = found.into_iter().filter(|object| {
         let label = raw.get_attributes(*object, &[AttributeType::Label]).unwrap_or_default();
-        matches!(&label[..], [Attribute::Label(label)] if label.starts_with(kek::LABEL))
+        matches!(&label[..], [Attribute::Label(label)] if label.starts_with(kek::LABEL_PREFIX))
     });
     Ok(ours.count())
 }

@@ -2,33 +2,41 @@
 
 use std::sync::Arc;
 
-use crypto::wrapped::Suite;
+use crypto::wrapped::WrapSuite;
 use cryptoki::slot::TokenInfo;
 
 use super::discovery::discover;
 use super::library::Library;
 use super::login::Login;
 use super::session::TokenSession;
-use super::shared::Shared;
+use super::shared::SharedTokenState;
 use crate::config::Pkcs11Config;
 use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::error::OpenError;
 use crate::fault::Fault;
-use crate::info::Info;
-use crate::pin::Pins;
-use crate::weakness::Accept;
+use crate::info::SlotInfo;
+use crate::pin::PinProvider;
+use crate::weakness::TokenWeakness;
 
 /// A PKCS#11 token that is open and logged in.
-pub(crate) struct Token {
+pub(crate) struct Pkcs11Token {
     login: Login,
     info: TokenInfo,
-    shared: Arc<Shared>,
+    shared: Arc<SharedTokenState>,
 }
 
-impl Token {
+impl Pkcs11Token {
     pub(crate) fn open(config: Pkcs11Config) -> Result<Self, OpenError> {
-        let Pkcs11Config { module, token_label, serial, pin, tries, refused_pin, accept } = config;
-        let pins = Pins::new(pin, tries, refused_pin)?;
+        let Pkcs11Config {
+            module,
+            token_label,
+            serial,
+            pin,
+            pin_history_dir: tries,
+            refused_pin,
+            accept,
+        } = config;
+        let pins = PinProvider::new(pin, tries, refused_pin)?;
         let login = Login::new(Library::acquire(&module)?, token_label, serial, pins);
         let opened = (|| {
             let _call = login.library().call();
@@ -37,7 +45,9 @@ impl Token {
             Ok((info, discover(login.library().context(), slot, accept)?))
         })();
         match opened {
-            Ok((info, profile)) => Ok(Self { login, info, shared: Arc::new(Shared::new(profile)) }),
+            Ok((info, profile)) => {
+                Ok(Self { login, info, shared: Arc::new(SharedTokenState::new(profile)) })
+            }
             Err(error) => {
                 login.close();
                 Err(error)
@@ -46,7 +56,7 @@ impl Token {
     }
 
     /// Returns the detected weaknesses that the operator has accepted, with descriptions.
-    pub(crate) fn weaknesses(&self) -> Vec<(Accept, String)> {
+    pub(crate) fn weaknesses(&self) -> Vec<(TokenWeakness, String)> {
         self.shared.profile().weaknesses().to_vec()
     }
 
@@ -54,7 +64,7 @@ impl Token {
         &self.login
     }
 
-    pub(super) fn shared(&self) -> &Shared {
+    pub(super) fn shared(&self) -> &SharedTokenState {
         &self.shared
     }
 
@@ -66,10 +76,10 @@ impl Token {
     }
 }
 
-impl Hsm for Token {
-    fn info(&self) -> Info {
+impl Hsm for Pkcs11Token {
+    fn info(&self) -> SlotInfo {
         let profile = self.shared.profile();
-        Info {
+        SlotInfo {
             kind: "pkcs11",
             label: self.login.label().to_owned(),
             serial: self.info.serial_number().to_owned(),
@@ -79,7 +89,7 @@ impl Hsm for Token {
         }
     }
 
-    fn suite(&self) -> Suite {
+    fn suite(&self) -> WrapSuite {
         self.shared.profile().suite()
     }
 

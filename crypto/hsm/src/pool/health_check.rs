@@ -12,7 +12,7 @@ use crate::kek::known_keys::KnownKeys;
 use crate::metrics::Operation;
 
 /// How long the health check waits for an answer.
-const LIMIT: Duration = Duration::from_secs(2);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct HealthCheck {
     queue: Arc<Queue>,
@@ -22,7 +22,7 @@ pub(super) struct HealthCheck {
 
 impl HealthCheck {
     pub(super) fn new(queue: Arc<Queue>, known_keys: Arc<KnownKeys>, deadline: Duration) -> Self {
-        Self { queue, known_keys, limit: deadline.min(LIMIT) }
+        Self { queue, known_keys, limit: deadline.min(CHECK_TIMEOUT) }
     }
 
     /// Decrypts the current KEK's canary ciphertext. Without one, looks up the node's identity key,
@@ -35,7 +35,7 @@ impl HealthCheck {
             match (&canary, &node) {
                 (Some((kek, canary)), _) => {
                     let refreshed = session.refresh(*kek);
-                    match refreshed.and_then(|()| canary::opens(session, *kek, Some(canary))) {
+                    match refreshed.and_then(|()| canary::verify_kek(session, *kek, Some(canary))) {
                         Ok(true) => Ok(()),
                         Ok(false) => {
                             Err(Fault::Device("the KEK does not decrypt its canary".to_owned()))

@@ -9,20 +9,20 @@ use crate::pool::worker::Worker;
 
 pub(super) struct Job {
     deadline: Instant,
-    run: Run,
+    run: JobFn,
 }
 
 /// Runs the call on a worker, or fails it with [`HsmError::Closed`] if given `None`.
-type Run = Box<dyn FnOnce(Option<&mut Worker>) + Send>;
+type JobFn = Box<dyn FnOnce(Option<&mut Worker>) + Send>;
 
 impl Job {
     pub(super) fn new<T>(
         deadline: Instant,
         mut attempt: impl FnMut(&mut dyn Session) -> Result<T, Fault> + Send + 'static,
-        answer: impl FnOnce(Result<T, HsmError>) + Send + 'static,
+        reply: impl FnOnce(Result<T, HsmError>) + Send + 'static,
     ) -> Self {
         let run = Box::new(move |worker: Option<&mut Worker>| {
-            answer(match worker {
+            reply(match worker {
                 Some(worker) => worker.run(deadline, &mut attempt),
                 None => Err(HsmError::Closed),
             });
@@ -39,7 +39,7 @@ impl Job {
     }
 
     /// Fails the call with [`HsmError::Closed`] without running it.
-    pub(super) fn refuse(self) {
+    pub(super) fn reject(self) {
         (self.run)(None);
     }
 }

@@ -91,7 +91,7 @@ impl Queue {
         self.changed.notify_all();
         self.closed.notify_all();
         for job in waiting {
-            job.refuse();
+            job.reject();
         }
     }
 }

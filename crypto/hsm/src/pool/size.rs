@@ -12,7 +12,7 @@ use crate::metrics::{SESSIONS_REFUSED, WORKERS};
 /// How long the pool stays smaller before it asks the device for another session.
 const GROW_AFTER: Duration = Duration::from_secs(10);
 
-pub(super) struct Size {
+pub(super) struct PoolSize {
     configured: usize,
     reduction: Mutex<Reduction>,
 }
@@ -24,7 +24,7 @@ struct Reduction {
     since: Option<Instant>,
 }
 
-impl Size {
+impl PoolSize {
     pub(super) fn new(configured: usize) -> Self {
         WORKERS.set(configured);
         Self { configured, reduction: Mutex::default() }

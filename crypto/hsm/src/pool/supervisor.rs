@@ -11,13 +11,13 @@ use super::queue::Queue;
 use super::workers::Workers;
 use crate::contract::Hsm;
 use crate::error::HsmError;
-use crate::health::Health;
+use crate::health::SlotHealth;
 use crate::metrics::HEALTHY;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// The HSM slot becomes unhealthy after this many consecutive health check timeouts. Any other
 /// failure makes it unhealthy immediately.
-const SLOW_MAX: u32 = 3;
+const MAX_CONSECUTIVE_TIMEOUTS: u32 = 3;
 
 pub(super) struct Supervisor {
     pub(super) hsm: Arc<dyn Hsm>,
@@ -25,7 +25,7 @@ pub(super) struct Supervisor {
     pub(super) deadline: Duration,
     pub(super) workers: Workers,
     pub(super) check: HealthCheck,
-    pub(super) health: watch::Sender<Health>,
+    pub(super) health: watch::Sender<SlotHealth>,
 }
 
 impl Supervisor {
@@ -35,21 +35,21 @@ impl Supervisor {
             let checked = self.check.run();
             let stuck = self.workers.replace_stuck();
             slow = if matches!(checked, Err(HsmError::Deadline(_))) { slow + 1 } else { 0 };
-            if let Some(health) = judge(checked, stuck, slow) {
+            if let Some(health) = next_health(checked, stuck, slow) {
                 self.publish(health);
             }
         }
         self.release();
     }
 
-    fn publish(&self, health: Health) {
+    fn publish(&self, health: SlotHealth) {
         self.health.send_if_modified(|current| {
             if *current == health {
                 return false;
             }
             match &health {
-                Health::Healthy => tracing::info!("the slot is healthy"),
-                Health::Unhealthy(reason) => tracing::warn!(reason, "the slot is unhealthy"),
+                SlotHealth::Healthy => tracing::info!("the slot is healthy"),
+                SlotHealth::Unhealthy(reason) => tracing::warn!(reason, "the slot is unhealthy"),
             }
             HEALTHY.set(health.is_healthy());
             *current = health;
@@ -69,13 +69,17 @@ impl Supervisor {
 }
 
 /// Returns the new health after a check, or `None` to keep the current one.
-fn judge(checked: Result<(), HsmError>, stuck: Option<String>, slow: u32) -> Option<Health> {
+fn next_health(
+    checked: Result<(), HsmError>,
+    stuck: Option<String>,
+    slow: u32,
+) -> Option<SlotHealth> {
     match (checked, stuck) {
         (Err(HsmError::Closed), _) => None,
-        (Ok(()), _) => Some(Health::Healthy),
-        (Err(_), Some(stuck)) => Some(Health::Unhealthy(stuck)),
-        (Err(HsmError::Deadline(_)), None) if slow < SLOW_MAX => None,
-        (Err(error), None) => Some(Health::Unhealthy(error.to_string())),
+        (Ok(()), _) => Some(SlotHealth::Healthy),
+        (Err(_), Some(stuck)) => Some(SlotHealth::Unhealthy(stuck)),
+        (Err(HsmError::Deadline(_)), None) if slow < MAX_CONSECUTIVE_TIMEOUTS => None,
+        (Err(error), None) => Some(SlotHealth::Unhealthy(error.to_string())),
     }
 }
 
@@ -86,13 +90,19 @@ mod tests {
     #[test]
     fn a_slow_answer_is_not_yet_a_fault() {
         let late = || Err(HsmError::Deadline(INTERVAL));
-        let unhealthy = |what: &str| Some(Health::Unhealthy(what.to_owned()));
-        assert_eq!(judge(Ok(()), None, 0), Some(Health::Healthy));
-        assert_eq!(judge(late(), None, SLOW_MAX - 1), None);
-        assert_eq!(judge(late(), None, SLOW_MAX), unhealthy("the token did not answer in 1s"));
-        assert_eq!(judge(late(), Some("3 are stuck".to_owned()), 1), unhealthy("3 are stuck"));
+        let unhealthy = |what: &str| Some(SlotHealth::Unhealthy(what.to_owned()));
+        assert_eq!(next_health(Ok(()), None, 0), Some(SlotHealth::Healthy));
+        assert_eq!(next_health(late(), None, MAX_CONSECUTIVE_TIMEOUTS - 1), None);
+        assert_eq!(
+            next_health(late(), None, MAX_CONSECUTIVE_TIMEOUTS),
+            unhealthy("the token did not answer in 1s")
+        );
+        assert_eq!(
+            next_health(late(), Some("3 are stuck".to_owned()), 1),
+            unhealthy("3 are stuck")
+        );
         let failed = Err(HsmError::Device("CKR_DEVICE_ERROR".to_owned()));
-        assert_eq!(judge(failed, None, 0), unhealthy("the token fails: CKR_DEVICE_ERROR"));
-        assert_eq!(judge(Err(HsmError::Closed), None, 0), None);
+        assert_eq!(next_health(failed, None, 0), unhealthy("the token fails: CKR_DEVICE_ERROR"));
+        assert_eq!(next_health(Err(HsmError::Closed), None, 0), None);
     }
 }

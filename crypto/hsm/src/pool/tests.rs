@@ -6,16 +6,16 @@ use std::time::Instant;
 use super::job::Job;
 use super::workers::STUCK_FACTOR;
 use super::*;
-use crate::fake::Fake;
+use crate::fake::FakeToken;
 
-fn pool(workers: usize, queue: usize) -> (Arc<Fake>, Arc<Pool>) {
-    let fake = Arc::new(Fake::default());
-    let options = Options { workers, queue, deadline: Duration::from_millis(200) };
+fn pool(workers: usize, queue: usize) -> (Arc<FakeToken>, Arc<WorkerPool>) {
+    let fake = Arc::new(FakeToken::default());
+    let options = PoolOptions { workers, queue, deadline: Duration::from_millis(200) };
     let hsm = Arc::clone(&fake) as Arc<dyn Hsm>;
-    (fake, Arc::new(Pool::start(hsm, Arc::default(), options)))
+    (fake, Arc::new(WorkerPool::start(hsm, Arc::default(), options)))
 }
 
-fn random(pool: &Pool) -> Result<(), HsmError> {
+fn random(pool: &WorkerPool) -> Result<(), HsmError> {
     pool.call_blocking(Operation::Random, pool.deadline(), |session| session.random(1).map(drop))
 }
 
@@ -47,9 +47,9 @@ fn a_call_that_hangs_ends_at_its_deadline_and_its_worker_is_replaced() {
 fn too_many_hung_calls_make_the_slot_unhealthy_until_they_come_back() {
     let (fake, pool) = pool(1, 16);
     fake.hang();
-    let is_stuck = |health: &Health| match health {
-        Health::Healthy => false,
-        Health::Unhealthy(reason) => reason.contains("never came back"),
+    let is_stuck = |health: &SlotHealth| match health {
+        SlotHealth::Healthy => false,
+        SlotHealth::Unhealthy(reason) => reason.contains("never came back"),
     };
     until(|| is_stuck(&pool.health().borrow()));
     assert_eq!(fake.hanging(), STUCK_FACTOR, "replaced up to the cap");

@@ -27,7 +27,7 @@ impl Worker {
     /// reached. Other faults surface on the next call.
     pub(crate) fn session_refusal(&mut self) -> Option<String> {
         match self.session(self.hsm.generation()) {
-            Err(Fault::Full(what)) => Some(what),
+            Err(Fault::SessionLimit(what)) => Some(what),
             Ok(_) | Err(_) => None,
         }
     }
@@ -45,13 +45,13 @@ impl Worker {
                     self.hsm.call_succeeded();
                     return Ok(value);
                 }
-                Err(Fault::Final(error)) => return Err(error),
+                Err(Fault::Permanent(error)) => return Err(error),
                 Err(fault) => fault,
             };
             self.session = None;
             // Logging in again or reinitializing the module does not help when the device is out of
             // sessions.
-            if matches!(fault, Fault::Full(_)) && lowest > Some(RecoveryStep::Reopen) {
+            if matches!(fault, Fault::SessionLimit(_)) && lowest > Some(RecoveryStep::Reopen) {
                 return Err(fault.into_error());
             }
             let step = match lowest {
@@ -85,7 +85,7 @@ impl Worker {
             };
             match (self.hsm.recover(step, seen), next) {
                 (Ok(()), next) => return Ok(next),
-                (Err(Fault::Final(error)), _) => return Err(error),
+                (Err(Fault::Permanent(error)), _) => return Err(error),
                 (Err(_), Some(next)) => step = next,
                 (Err(fault), None) => return Err(fault.into_error()),
             }
@@ -95,9 +95,10 @@ impl Worker {
 
 fn first_step(fault: &Fault) -> RecoveryStep {
     match fault {
-        Fault::Session(_) | Fault::Full(_) | Fault::Suspect(_) | Fault::Final(_) => {
-            RecoveryStep::Reopen
-        }
+        Fault::Session(_)
+        | Fault::SessionLimit(_)
+        | Fault::DecryptFailed(_)
+        | Fault::Permanent(_) => RecoveryStep::Reopen,
         Fault::Missing(_) | Fault::Login(_) => RecoveryStep::Relogin,
         Fault::Device(_) => RecoveryStep::Reinitialize,
     }
@@ -108,7 +109,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::fake::Fake;
+    use crate::fake::FakeToken;
 
     fn soon() -> Instant {
         Instant::now() + Duration::from_mins(1)
@@ -116,8 +117,8 @@ mod tests {
 
     /// Runs a call whose attempts end in these faults and then succeed. Returns the result, the
     /// steps that were taken, and how many sessions were opened.
-    fn recovered(faults: &[Fault]) -> (Result<(), HsmError>, Vec<RecoveryStep>, usize) {
-        let fake = Arc::new(Fake::default());
+    fn run_with_faults(faults: &[Fault]) -> (Result<(), HsmError>, Vec<RecoveryStep>, usize) {
+        let fake = Arc::new(FakeToken::default());
         fake.fail_with(faults);
         let mut worker = Worker::new(Arc::clone(&fake) as Arc<dyn Hsm>);
         let result = worker.run(soon(), &mut |session| session.random(1).map(drop));
@@ -131,7 +132,7 @@ mod tests {
         let login = || Fault::Login("out".to_owned());
         let device = || Fault::Device("broken".to_owned());
         let gone = || Fault::Missing(HsmError::NoIdentity);
-        let full = || Fault::Full("SESSION_COUNT".to_owned());
+        let full = || Fault::SessionLimit("SESSION_COUNT".to_owned());
         let cases: [(&[Fault], &[RecoveryStep], usize); 8] = [
             (&[], &[], 1),
             (&[session()], &[], 2),
@@ -144,35 +145,35 @@ mod tests {
         ];
         for (faults, steps, sessions) in cases {
             let expected = (Ok(()), steps.to_vec(), sessions);
-            assert_eq!(recovered(faults), expected, "{faults:?}");
+            assert_eq!(run_with_faults(faults), expected, "{faults:?}");
         }
     }
 
     #[test]
     fn recovery_ends_after_the_last_step() {
         let fault = || Fault::Device("broken".to_owned());
-        let (result, steps, _) = recovered(&[fault(), fault()]);
+        let (result, steps, _) = run_with_faults(&[fault(), fault()]);
         assert_eq!(result, Err(HsmError::Device("broken".to_owned())));
         assert_eq!(steps, [RecoveryStep::Reinitialize]);
     }
 
     #[test]
-    fn a_full_device_is_not_disturbed() {
-        let fault = || Fault::Full("SESSION_COUNT".to_owned());
-        let (result, steps, _) = recovered(&[fault(), fault()]);
+    fn session_limit_triggers_no_recovery() {
+        let fault = || Fault::SessionLimit("SESSION_COUNT".to_owned());
+        let (result, steps, _) = run_with_faults(&[fault(), fault()]);
         assert_eq!(result, Err(HsmError::Device("SESSION_COUNT".to_owned())));
         assert_eq!(steps, []);
     }
 
     #[test]
-    fn what_is_final_is_not_tried_again() {
-        let (result, steps, sessions) = recovered(&[Fault::Final(HsmError::Integrity)]);
+    fn permanent_fault_is_not_retried() {
+        let (result, steps, sessions) = run_with_faults(&[Fault::Permanent(HsmError::Integrity)]);
         assert_eq!((result, steps, sessions), (Err(HsmError::Integrity), Vec::new(), 1));
     }
 
     #[test]
     fn a_deadline_ends_the_recovery() {
-        let fake = Arc::new(Fake::default());
+        let fake = Arc::new(FakeToken::default());
         fake.fail_with(&[Fault::Device("slow".to_owned())]);
         let mut worker = Worker::new(Arc::clone(&fake) as Arc<dyn Hsm>);
         let result = worker.run(Instant::now(), &mut |session| session.random(1).map(drop));
@@ -183,10 +184,10 @@ mod tests {
     /// Recovery must stop at a rejected PIN, because the next step would try the same PIN again.
     #[test]
     fn a_refused_pin_ends_the_recovery() {
-        let fake = Arc::new(Fake::default());
+        let fake = Arc::new(FakeToken::default());
         fake.fail_with(&[Fault::Login("out".to_owned())]);
         let refused = HsmError::Device("the PIN is wrong".to_owned());
-        fake.refuse_recovery(Fault::Final(refused.clone()));
+        fake.refuse_recovery(Fault::Permanent(refused.clone()));
         let mut worker = Worker::new(Arc::clone(&fake) as Arc<dyn Hsm>);
         let result = worker.run(soon(), &mut |session| session.random(1).map(drop));
         assert_eq!(result, Err(refused));

@@ -9,7 +9,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::queue::Queue;
-use super::size::Size;
+use super::size::PoolSize;
 use super::thread;
 use crate::contract::Hsm;
 use crate::lock::lock;
@@ -21,7 +21,7 @@ pub(super) const STUCK_FACTOR: usize = 3;
 pub(super) struct Workers {
     hsm: Arc<dyn Hsm>,
     queue: Arc<Queue>,
-    size: Arc<Size>,
+    size: Arc<PoolSize>,
     threads: Vec<(Arc<WorkerState>, JoinHandle<()>)>,
 }
 
@@ -38,7 +38,7 @@ impl Workers {
         let mut workers = Self {
             hsm: Arc::clone(hsm),
             queue: Arc::clone(queue),
-            size: Arc::new(Size::new(count)),
+            size: Arc::new(PoolSize::new(count)),
             threads: Vec::new(),
         };
         for _ in 0..count {
@@ -97,7 +97,7 @@ impl Workers {
 
 /// Runs jobs until the queue is closed, the worker is abandoned, or the device has no session for
 /// it.
-fn work(worker: &mut Worker, state: &WorkerState, queue: &Queue, size: &Size) {
+fn work(worker: &mut Worker, state: &WorkerState, queue: &Queue, size: &PoolSize) {
     while let Some(job) = queue.next() {
         // Skip an expired job, because its caller has already timed out.
         if Instant::now() >= job.deadline() {

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 /// All findings from probing one HSM token.
 #[derive(Clone, Debug, Serialize)]
-pub struct Report {
+pub struct ProbeReport {
     pub kind: &'static str,
     pub label: String,
     pub serial: String,
@@ -15,7 +15,7 @@ pub struct Report {
 /// The result of one check in a probe.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Finding {
-    pub verdict: Verdict,
+    pub verdict: ProbeVerdict,
     /// A short name for the check.
     pub what: &'static str,
     /// A human-readable description of the check's result.
@@ -25,7 +25,7 @@ pub struct Finding {
 /// The severity of a probe finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
+pub enum ProbeVerdict {
     Good,
     /// The token can be used, with a limitation.
     Weak,
@@ -33,23 +33,23 @@ pub enum Verdict {
     Bad,
 }
 
-impl Report {
+impl ProbeReport {
     /// The worst verdict of all findings.
-    pub fn verdict(&self) -> Verdict {
-        self.findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Good)
+    pub fn verdict(&self) -> ProbeVerdict {
+        self.findings.iter().map(|finding| finding.verdict).max().unwrap_or(ProbeVerdict::Good)
     }
 }
 
 impl Finding {
     pub(crate) fn good(what: &'static str, found: impl Into<String>) -> Self {
-        Self { verdict: Verdict::Good, what, found: found.into() }
+        Self { verdict: ProbeVerdict::Good, what, found: found.into() }
     }
 
     pub(crate) fn weak(what: &'static str, found: impl Into<String>) -> Self {
-        Self { verdict: Verdict::Weak, what, found: found.into() }
+        Self { verdict: ProbeVerdict::Weak, what, found: found.into() }
     }
 
     pub(crate) fn bad(what: &'static str, found: impl Into<String>) -> Self {
-        Self { verdict: Verdict::Bad, what, found: found.into() }
+        Self { verdict: ProbeVerdict::Bad, what, found: found.into() }
     }
 }

@@ -8,24 +8,27 @@ use std::sync::{Arc, Mutex};
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
-use crypto::{Sealed, SecretBytes};
+use crypto::{GcmCiphertext, SecretBytes};
 
-use crate::config::Options;
+use crate::config::PoolOptions;
 use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::error::HsmError;
 use crate::fault::Fault;
-use crate::info::Info;
+use crate::info::SlotInfo;
 use crate::kek::memory_kek::{self, MemoryKek};
-use crate::keys::{KekId, MadeEpoch, NodeKeys};
+use crate::keys::{GeneratedKek, KekId, NodeKeys};
 use crate::lock::lock;
 use crate::slot::Slot;
 use crate::spki;
 
 /// Opens a slot with an empty in-memory token. It cannot exchange KEKs with other kinds of tokens.
-pub fn in_memory(options: Options) -> Slot {
+pub fn in_memory(options: PoolOptions) -> Slot {
     let identity =
         EcdsaKeyPair::generate(&ECDSA_P256_SHA256_ASN1_SIGNING).expect("the system has randomness");
-    Slot::of(Arc::new(MemoryToken { identity: Arc::new(identity), keks: Arc::default() }), options)
+    Slot::from_token(
+        Arc::new(MemoryToken { identity: Arc::new(identity), keks: Arc::default() }),
+        options,
+    )
 }
 
 /// An in-memory token. Each session is a clone that shares the same keys.
@@ -37,13 +40,13 @@ struct MemoryToken {
 
 impl MemoryToken {
     fn kek(&self, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
-        lock(&self.keks).get(&kek).cloned().ok_or(Fault::Final(HsmError::NoSuchKek(kek)))
+        lock(&self.keks).get(&kek).cloned().ok_or(Fault::Permanent(HsmError::NoSuchKek(kek)))
     }
 }
 
 impl Hsm for MemoryToken {
-    fn info(&self) -> Info {
-        Info {
+    fn info(&self) -> SlotInfo {
+        SlotInfo {
             kind: "memory",
             label: "test".to_owned(),
             serial: String::new(),
@@ -81,13 +84,13 @@ impl Session for MemoryToken {
         Ok(signature.expect("the system has randomness").as_ref().to_vec())
     }
 
-    fn make_epoch(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<MadeEpoch, Fault> {
+    fn generate_kek(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<GeneratedKek, Fault> {
         let key = self.random(32)?;
         let shares = vec![key.expose(<[u8]>::to_vec); recipients.len()];
-        Ok(MadeEpoch { shares, ..memory_kek::make_epoch(kek, &key, &[])? })
+        Ok(GeneratedKek { shares, ..memory_kek::make_epoch(kek, &key, &[])? })
     }
 
-    fn accept_share(
+    fn import_kek(
         &mut self,
         _name: &str,
         kek: KekId,
@@ -100,20 +103,25 @@ impl Session for MemoryToken {
         Ok(())
     }
 
-    fn holds(&mut self, kek: KekId) -> Result<bool, Fault> {
+    fn has_kek(&mut self, kek: KekId) -> Result<bool, Fault> {
         Ok(self.kek(kek).is_ok())
     }
 
-    fn forget(&mut self, kek: KekId) -> Result<(), Fault> {
+    fn destroy_kek(&mut self, kek: KekId) -> Result<(), Fault> {
         lock(&self.keks).remove(&kek);
         Ok(())
     }
 
-    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<Sealed, Fault> {
+    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<GcmCiphertext, Fault> {
         self.kek(kek)?.seal(key, aad)
     }
 
-    fn unwrap(&mut self, kek: KekId, sealed: &Sealed, aad: &[u8]) -> Result<SecretBytes, Fault> {
+    fn unwrap(
+        &mut self,
+        kek: KekId,
+        sealed: &GcmCiphertext,
+        aad: &[u8],
+    ) -> Result<SecretBytes, Fault> {
         self.kek(kek)?.open(sealed, aad)
     }
 

@@ -5,7 +5,7 @@
 //! 2. Unwrap the KEK to a readable key.
 //! 3. Wrap the KEK, or wrap another key with it, and decrypt the result.
 
-use crypto::Sealed;
+use crypto::GcmCiphertext;
 use cryptoki::context::Pkcs11;
 use cryptoki::error::{Error, RvError};
 use cryptoki::mechanism::rsa::{PkcsMgfType, PkcsOaepParams, PkcsOaepSource};
@@ -15,7 +15,7 @@ use cryptoki::session::Session;
 use hsm::HsmError;
 
 use super::child::{self, on_every_module};
-use super::support::{KEK, PIN, Result, embedded, epoch, token};
+use super::support::{KEK, PIN, Result, distribute_kek, embedded, token};
 
 on_every_module!(
     "attacks::decrypt_the_share",
@@ -49,7 +49,7 @@ struct Scenario {
 impl Scenario {
     async fn prepare() -> Result<Self> {
         let slot = token("one").open();
-        let made = epoch(KEK, &[(&slot, "one")]).await?;
+        let made = distribute_kek(KEK, &[(&slot, "one")]).await?;
         slot.close().await;
         let attacker = Attacker::log_in("one")?;
         let kek = attacker.only(&[Attribute::Class(ObjectClass::SECRET_KEY)])?;
@@ -68,7 +68,7 @@ impl Scenario {
         self.attacker.close()?;
         let slot = token("one").open();
         slot.node_keys("one").await?;
-        assert!(slot.holds(KEK).await?);
+        assert!(slot.has_kek(KEK).await?);
         slot.close().await;
         Ok(())
     }
@@ -153,16 +153,16 @@ async fn the_embedded_token_offers_no_way_to_extract_a_kek() -> Result {
     let folder = tempfile::tempdir()?;
     let path = folder.path().join("token");
     let slot = embedded(folder.path(), "token").open();
-    let made = epoch(KEK, &[(&slot, "one")]).await?;
+    let made = distribute_kek(KEK, &[(&slot, "one")]).await?;
     let share = &made.shares[0];
     // Try to decrypt the wrapped KEK by passing it off as an ordinary wrapped key.
     let (iv, ciphertext) = share[1..].split_at(12);
-    let disguised = Sealed { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() };
+    let disguised = GcmCiphertext { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() };
     let opened = slot.unwrap(KEK, disguised, crypto::canary::aad(&KEK.0)).await;
     assert_eq!(opened.map(drop), Err(HsmError::Integrity));
     // Try to use the KEK's ID as a recipient, and to import the canary ciphertext as a KEK.
-    assert!(slot.make_epoch(hsm::KekId([9; 16]), vec![KEK.0.to_vec()]).await.is_err());
-    let accepted = slot.accept_share(hsm::KekId([9; 16]), made.canary.clone(), made.canary).await;
+    assert!(slot.generate_kek(hsm::KekId([9; 16]), vec![KEK.0.to_vec()]).await.is_err());
+    let accepted = slot.import_kek(hsm::KekId([9; 16]), made.canary.clone(), made.canary).await;
     assert!(matches!(accepted, Err(HsmError::BadShare(_))), "{accepted:?}");
     slot.close().await;
     // Without the PIN, the file reveals nothing.

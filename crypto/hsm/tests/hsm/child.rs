@@ -65,14 +65,14 @@ pub(crate) fn run(module: Module, test: &str) {
         child.env("QUIRKS_LOG", folder.path().join("quirks.log")).env("QUIRKS_MODULE", SOFTHSM);
         child
     };
-    pass(&mut child("child::make_tokens"));
+    assert_passes(&mut child("child::make_tokens"));
     if let Module::Quirks(quirks) = module {
         std::fs::write(folder.path().join("quirks"), quirks).unwrap();
     }
-    pass(&mut child(test));
+    assert_passes(&mut child(test));
 }
 
-fn pass(child: &mut Command) {
+fn assert_passes(child: &mut Command) {
     let output = child.output().unwrap();
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -120,7 +120,7 @@ pub(crate) fn folder() -> PathBuf {
     std::env::var_os("STRONGROOM_TEST_FOLDER").expect("set by the parent").into()
 }
 
-pub(crate) fn quirk(quirks: &str) {
+pub(crate) fn set_quirks(quirks: &str) {
     // Replace the file atomically, because the shim reads it on every call.
     let fresh = folder().join("quirks.fresh");
     std::fs::write(&fresh, quirks).expect("written");

@@ -1,31 +1,31 @@
 //! The conformance suite that every type of HSM token must pass.
 
-use crypto::{Sealed, SecretBytes};
-use hsm::{Health, HsmError, KekId, OpenError, Rewrap, Slot};
+use crypto::{GcmCiphertext, SecretBytes};
+use hsm::{HsmError, KekId, OpenError, RewrapRequest, Slot, SlotHealth};
 
-use super::support::{KEK, Result, TestToken, becomes, epoch, verifies};
+use super::support::{KEK, Result, TestToken, distribute_kek, verifies, wait_for_health};
 
 /// Runs the suite on two fresh tokens.
-pub(crate) async fn is_kept_by(first: &TestToken, second: &TestToken) -> Result {
+pub(crate) async fn run_suite(first: &TestToken, second: &TestToken) -> Result {
     let (ours, theirs) = (first.open(), second.open());
     keys_are_made_once_and_sign(&ours).await?;
-    a_kek_travels_and_opens_what_the_other_wrapped(&ours, &theirs).await?;
-    a_bad_blob_is_told_from_a_bad_device(&ours).await?;
+    shared_kek_unwraps_keys_from_the_other_slot(&ours, &theirs).await?;
+    corrupt_key_is_not_a_device_failure(&ours).await?;
     a_bad_share_is_refused_and_leaves_nothing(&ours, &theirs).await?;
     a_recipient_that_is_no_enrolment_key_is_refused(&ours).await?;
     many_calls_at_once_are_all_answered(&ours).await?;
-    the_health_is_that_of_the_canary(&ours).await?;
+    health_follows_the_canary_check(&ours).await?;
     blobs_move_from_one_kek_to_the_next(&ours, &theirs).await?;
-    a_kek_that_is_forgotten_is_gone(&theirs).await?;
+    destroyed_kek_is_unusable(&theirs).await?;
     let keys = ours.node_keys("one").await?;
     let sealed = ours.wrap(KEK, secret(b"kept"), b"aad".to_vec()).await?;
 
     let clone = ours.clone();
     ours.close().await;
-    assert_eq!(clone.holds(KEK).await, Err(HsmError::Closed));
+    assert_eq!(clone.has_kek(KEK).await, Err(HsmError::Closed));
     theirs.close().await;
 
-    assert_eq!(first.refuses("wrong"), OpenError::WrongPin);
+    assert_eq!(first.open_error("wrong"), OpenError::WrongPin);
     let again = first.open();
     assert_eq!(again.node_keys("one").await?, keys, "the keys outlive the process");
     again.unwrap(KEK, sealed, b"aad".to_vec()).await?.expose(|key| assert_eq!(key, b"kept"));
@@ -54,11 +54,11 @@ async fn keys_are_made_once_and_sign(slot: &Slot) -> Result {
     Ok(())
 }
 
-async fn a_kek_travels_and_opens_what_the_other_wrapped(ours: &Slot, theirs: &Slot) -> Result {
-    assert!(!ours.holds(KEK).await?);
-    let made = epoch(KEK, &[(ours, "one"), (theirs, "two")]).await?;
-    assert!(ours.holds(KEK).await? && theirs.holds(KEK).await?);
-    ours.accept_share(KEK, made.shares[0].clone(), made.canary.clone()).await?;
+async fn shared_kek_unwraps_keys_from_the_other_slot(ours: &Slot, theirs: &Slot) -> Result {
+    assert!(!ours.has_kek(KEK).await?);
+    let made = distribute_kek(KEK, &[(ours, "one"), (theirs, "two")]).await?;
+    assert!(ours.has_kek(KEK).await? && theirs.has_kek(KEK).await?);
+    ours.import_kek(KEK, made.shares[0].clone(), made.canary.clone()).await?;
 
     let sealed = ours.wrap(KEK, secret(b"a data key"), b"its place".to_vec()).await?;
     assert_eq!(sealed.ciphertext.len(), 10 + 16);
@@ -69,7 +69,7 @@ async fn a_kek_travels_and_opens_what_the_other_wrapped(ours: &Slot, theirs: &Sl
 
     let mut made = Vec::new();
     for _ in 0..2 {
-        let sealed = ours.make_wrapped(KEK, 32, b"its place".to_vec()).await?;
+        let sealed = ours.generate_wrapped(KEK, 32, b"its place".to_vec()).await?;
         let opened = theirs.unwrap(KEK, sealed, b"its place".to_vec()).await?;
         made.push(opened.expose(<[u8]>::to_vec));
     }
@@ -77,12 +77,12 @@ async fn a_kek_travels_and_opens_what_the_other_wrapped(ours: &Slot, theirs: &Sl
     Ok(())
 }
 
-async fn a_bad_blob_is_told_from_a_bad_device(slot: &Slot) -> Result {
+async fn corrupt_key_is_not_a_device_failure(slot: &Slot) -> Result {
     let sealed = slot.wrap(KEK, secret(b"key"), b"aad".to_vec()).await?;
-    let Sealed { iv, ciphertext } = sealed.clone();
+    let GcmCiphertext { iv, ciphertext } = sealed.clone();
     let with = |iv: &[u8], ciphertext: &[u8]| {
         let (iv, ciphertext) = (iv.to_vec(), ciphertext.to_vec());
-        Sealed { iv, ciphertext }
+        GcmCiphertext { iv, ciphertext }
     };
     let changed = |bytes: &[u8], at: usize| {
         let mut bytes = bytes.to_vec();
@@ -118,8 +118,8 @@ async fn a_bad_share_is_refused_and_leaves_nothing(ours: &Slot, theirs: &Slot) -
     let kek = KekId([2; 16]);
     let keys = [ours.node_keys("one").await?, theirs.node_keys("two").await?];
     let recipients = keys.map(|keys| keys.enrolment_spki).to_vec();
-    let made = ours.make_epoch(kek, recipients.clone()).await?;
-    let other = ours.make_epoch(kek, recipients).await?;
+    let made = ours.generate_kek(kek, recipients.clone()).await?;
+    let other = ours.generate_kek(kek, recipients).await?;
     let good = &made.shares[0];
     let mut changed = good.clone();
     changed[40] ^= 1;
@@ -131,19 +131,19 @@ async fn a_bad_share_is_refused_and_leaves_nothing(ours: &Slot, theirs: &Slot) -
         Vec::new(),
     ];
     for (number, share) in shares.into_iter().enumerate() {
-        let accepted = ours.accept_share(kek, share, made.canary.clone()).await;
+        let accepted = ours.import_kek(kek, share, made.canary.clone()).await;
         assert!(matches!(accepted, Err(HsmError::BadShare(_))), "{number}: {accepted:?}");
     }
     for canary in [other.canary, Vec::new(), vec![0; 60]] {
-        let accepted = ours.accept_share(kek, good.clone(), canary).await;
+        let accepted = ours.import_kek(kek, good.clone(), canary).await;
         assert!(matches!(accepted, Err(HsmError::BadShare(_))), "{accepted:?}");
     }
-    assert!(!ours.holds(kek).await?);
-    ours.accept_share(kek, good.clone(), made.canary).await?;
-    let replaced = ours.accept_share(kek, other.shares[0].clone(), vec![0; 60]).await;
+    assert!(!ours.has_kek(kek).await?);
+    ours.import_kek(kek, good.clone(), made.canary).await?;
+    let replaced = ours.import_kek(kek, other.shares[0].clone(), vec![0; 60]).await;
     assert!(matches!(replaced, Err(HsmError::BadShare(_))), "a KEK is never replaced");
-    assert!(ours.holds(kek).await?);
-    ours.forget(kek).await?;
+    assert!(ours.has_kek(kek).await?);
+    ours.destroy_kek(kek).await?;
     Ok(())
 }
 
@@ -151,7 +151,7 @@ async fn a_recipient_that_is_no_enrolment_key_is_refused(slot: &Slot) -> Result 
     let keys = slot.node_keys("one").await?;
     let cut = keys.enrolment_spki[..300].to_vec();
     for recipient in [keys.identity_spki, cut, Vec::new()] {
-        let made = slot.make_epoch(KekId([3; 16]), vec![recipient]).await;
+        let made = slot.generate_kek(KekId([3; 16]), vec![recipient]).await;
         assert_eq!(made, Err(HsmError::BadRecipient));
     }
     Ok(())
@@ -173,26 +173,27 @@ async fn many_calls_at_once_are_all_answered(slot: &Slot) -> Result {
     Ok(())
 }
 
-async fn the_health_is_that_of_the_canary(slot: &Slot) -> Result {
-    becomes(slot, Health::is_healthy).await;
+async fn health_follows_the_canary_check(slot: &Slot) -> Result {
+    wait_for_health(slot, SlotHealth::is_healthy).await;
     let spare = KekId([4; 16]);
     slot.set_canary(spare, vec![0; 60]);
-    let Health::Unhealthy(reason) = becomes(slot, |health| !health.is_healthy()).await else {
+    let SlotHealth::Unhealthy(reason) = wait_for_health(slot, |health| !health.is_healthy()).await
+    else {
         unreachable!("waited for it")
     };
     assert!(reason.contains("does not hold"), "{reason}");
-    slot.forget(spare).await?;
-    becomes(slot, Health::is_healthy).await;
+    slot.destroy_kek(spare).await?;
+    wait_for_health(slot, SlotHealth::is_healthy).await;
     Ok(())
 }
 
 async fn blobs_move_from_one_kek_to_the_next(ours: &Slot, theirs: &Slot) -> Result {
     let next = KekId([5; 16]);
-    epoch(next, &[(ours, "one"), (theirs, "two")]).await?;
+    distribute_kek(next, &[(ours, "one"), (theirs, "two")]).await?;
     let mut blobs = Vec::new();
     for number in 0..5_u8 {
         let sealed = ours.wrap(KEK, secret(&[number; 32]), vec![number]).await?;
-        blobs.push(Rewrap { sealed, aad: vec![number], aad_after: vec![number, number] });
+        blobs.push(RewrapRequest { sealed, aad: vec![number], aad_after: vec![number, number] });
     }
     blobs[3].aad = b"another".to_vec();
     let moved = theirs.rewrap(KEK, next, blobs.clone()).await?;
@@ -209,16 +210,16 @@ async fn blobs_move_from_one_kek_to_the_next(ours: &Slot, theirs: &Slot) -> Resu
         let moved = ours.rewrap(from, to, blobs.clone()).await;
         assert_eq!(moved, Err(HsmError::NoSuchKek(unknown)));
     }
-    ours.forget(next).await?;
-    theirs.forget(next).await?;
+    ours.destroy_kek(next).await?;
+    theirs.destroy_kek(next).await?;
     Ok(())
 }
 
-async fn a_kek_that_is_forgotten_is_gone(slot: &Slot) -> Result {
+async fn destroyed_kek_is_unusable(slot: &Slot) -> Result {
     let sealed = slot.wrap(KEK, secret(b"key"), b"aad".to_vec()).await?;
-    slot.forget(KEK).await?;
-    slot.forget(KEK).await?;
-    assert!(!slot.holds(KEK).await?);
+    slot.destroy_kek(KEK).await?;
+    slot.destroy_kek(KEK).await?;
+    assert!(!slot.has_kek(KEK).await?);
     let opened = slot.unwrap(KEK, sealed, b"aad".to_vec()).await;
     assert_eq!(opened.map(drop), Err(HsmError::NoSuchKek(KEK)));
     Ok(())

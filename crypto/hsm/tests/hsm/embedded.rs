@@ -3,47 +3,47 @@
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
 
-use crypto::Sealed;
+use crypto::GcmCiphertext;
 use hsm::{OpenError, Slot};
 
 use super::contract;
-use super::support::{KEK, PIN, Result, TestToken, embedded, epoch, options};
+use super::support::{KEK, PIN, Result, TestToken, distribute_kek, embedded, options};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_embedded_token_keeps_the_contract() -> Result {
     let directory = tempfile::tempdir()?;
     let tokens = [embedded(directory.path(), "one"), embedded(directory.path(), "two")];
-    contract::is_kept_by(&tokens[0], &tokens[1]).await
+    contract::run_suite(&tokens[0], &tokens[1]).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn damage_is_told_from_a_wrong_pin() -> Result {
+async fn corruption_is_distinguished_from_a_wrong_pin() -> Result {
     let directory = tempfile::tempdir()?;
     let path = directory.path().join("token");
     let token = TestToken::Embedded(path.clone());
     let slot = token.open();
-    epoch(KEK, &[(&slot, "one")]).await?;
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
     slot.close().await;
 
     let good = std::fs::read(&path)?;
     assert_eq!(std::fs::metadata(&path)?.permissions().mode() & 0o777, 0o600);
-    assert_eq!(token.refuses("wrong"), OpenError::WrongPin);
+    assert_eq!(token.open_error("wrong"), OpenError::WrongPin);
     for byte in (0..good.len()).step_by(97).chain([8, 20, 40, 60, good.len() - 1]) {
         let mut bad = good.clone();
         bad[byte] ^= 1;
         std::fs::write(&path, &bad)?;
-        let refused = token.refuses(PIN);
+        let refused = token.open_error(PIN);
         assert!(matches!(refused, OpenError::Damaged { .. }), "byte {byte}: {refused}");
     }
     for length in [0, 3, 40, good.len() / 2, good.len() - 1] {
         std::fs::write(&path, &good[..length])?;
-        let refused = token.refuses(PIN);
+        let refused = token.open_error(PIN);
         assert!(matches!(refused, OpenError::Damaged { .. }), "cut to {length}: {refused}");
     }
     std::fs::write(&path, &good)?;
     let slot = token.open();
     slot.node_keys("one").await?;
-    assert!(slot.holds(KEK).await?);
+    assert!(slot.has_kek(KEK).await?);
     slot.close().await;
     Ok(())
 }
@@ -86,13 +86,13 @@ async fn the_formats_do_not_change() -> Result {
     let slot = TestToken::Embedded(path).open();
     slot.node_keys("one").await?;
     for _ in 0..2 {
-        let sealed = Sealed::of_length(10, &hex::decode(SEALED)?).expect("a blob");
+        let sealed = GcmCiphertext::from_bytes(10, &hex::decode(SEALED)?).expect("a blob");
         let opened = slot.unwrap(KEK, sealed, b"its place".to_vec()).await?;
         opened.expose(|key| assert_eq!(key, b"a data key"));
         // For the second round, reimport the KEK from its golden wrapped copy.
-        slot.forget(KEK).await?;
+        slot.destroy_kek(KEK).await?;
         let share = include_bytes!("../golden/share-v1").to_vec();
-        slot.accept_share(KEK, share, hex::decode(CANARY)?).await?;
+        slot.import_kek(KEK, share, hex::decode(CANARY)?).await?;
     }
     slot.close().await;
     Ok(())

@@ -4,11 +4,13 @@ use std::time::{Duration, Instant};
 
 use crypto::SecretBytes;
 use cryptoki::types::AuthPin;
-use hsm::{HsmError, KekId, OpenError, Options, PinSource, Slot, TokenConfig};
+use hsm::{HsmError, KekId, OpenError, PinSource, PoolOptions, Slot, TokenConfig};
 
-use super::child::{self, Module, logins, quirk};
+use super::child::{self, Module, logins, set_quirks};
 use super::contract::secret;
-use super::support::{KEK, PIN, Result, TestToken, becomes, epoch, options, token};
+use super::support::{
+    KEK, PIN, Result, TestToken, distribute_kek, options, token, wait_for_health,
+};
 
 macro_rules! fault {
     ($test:ident, $child:ident) => {
@@ -29,13 +31,13 @@ fault!(a_slow_device_is_healthy, slow_calls);
 fault!(a_device_that_fails_is_told_from_a_bad_blob, failing_device);
 
 /// Opens a slot, imports a KEK and enables the health check for it.
-async fn serving(token: &TestToken) -> Result<Slot> {
-    let slot = Slot::open(token.config(PIN), Options { workers: 4, ..options() })?;
-    epoch(KEK, &[(&slot, "one")]).await?;
+async fn open_with_kek(token: &TestToken) -> Result<Slot> {
+    let slot = Slot::open(token.config(PIN), PoolOptions { workers: 4, ..options() })?;
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
     Ok(slot)
 }
 
-async fn used(slot: &Slot) -> std::result::Result<SecretBytes, HsmError> {
+async fn round_trip(slot: &Slot) -> std::result::Result<SecretBytes, HsmError> {
     let sealed = slot.wrap(KEK, secret(b"key"), b"aad".to_vec()).await?;
     slot.unwrap(KEK, sealed, b"aad".to_vec()).await
 }
@@ -44,9 +46,9 @@ async fn used(slot: &Slot) -> std::result::Result<SecretBytes, HsmError> {
 #[ignore = "runs in a child"]
 async fn wrong_pin() -> Result {
     logins();
-    assert_eq!(token("one").refuses("wrong"), OpenError::WrongPin);
+    assert_eq!(token("one").open_error("wrong"), OpenError::WrongPin);
     assert_eq!(logins(), ["login 160"], "once");
-    serving(&token("one")).await?.close().await;
+    open_with_kek(&token("one")).await?.close().await;
     Ok(())
 }
 
@@ -56,17 +58,17 @@ async fn rotated_pin() -> Result {
     let TokenConfig::Pkcs11(config) = token("one").config(PIN) else { unreachable!("it is") };
     let PinSource::File(pin_file) = config.pin.clone() else { unreachable!("it is a file") };
     let slot = Slot::open(TokenConfig::Pkcs11(config), options())?;
-    epoch(KEK, &[(&slot, "one")]).await?;
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
     logins();
 
     // Change the PIN and inject a fault that forces a new login. The old PIN must be tried only
     // once.
     change_pin(PIN, "a new one")?;
-    quirk("fail=48");
-    becomes(&slot, |health| !health.is_healthy()).await;
-    quirk("");
+    set_quirks("fail=48");
+    wait_for_health(&slot, |health| !health.is_healthy()).await;
+    set_quirks("");
     tokio::time::sleep(Duration::from_secs(4)).await;
-    assert!(used(&slot).await.is_err(), "the file does not have the new PIN yet");
+    assert!(round_trip(&slot).await.is_err(), "the file does not have the new PIN yet");
     let refused = logins().into_iter().filter(|login| login == "login 160").count();
     assert_eq!(refused, 1, "however many calls there were");
     // A mistyped PIN is also tried only once. The slot recovers when the file has the correct PIN.
@@ -74,8 +76,8 @@ async fn rotated_pin() -> Result {
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(logins(), ["login 160"]);
     std::fs::write(&pin_file, "a new one\n")?;
-    becomes(&slot, hsm::Health::is_healthy).await;
-    used(&slot).await?;
+    wait_for_health(&slot, hsm::SlotHealth::is_healthy).await;
+    round_trip(&slot).await?;
     assert_eq!(logins(), ["login 0"]);
     slot.close().await;
     Ok(())
@@ -108,14 +110,14 @@ fn changes_the_pin() -> Result {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn protected_authentication() -> Result {
-    quirk("protected");
+    set_quirks("protected");
     let TokenConfig::Pkcs11(mut config) = token("one").config("is not read") else {
         unreachable!("it is")
     };
     config.pin = PinSource::Protected;
     let slot = Slot::open(TokenConfig::Pkcs11(config), options())?;
-    epoch(KEK, &[(&slot, "one")]).await?;
-    used(&slot).await?;
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
+    round_trip(&slot).await?;
     slot.close().await;
     Ok(())
 }
@@ -123,11 +125,11 @@ async fn protected_authentication() -> Result {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn closed_sessions() -> Result {
-    let slot = serving(&token("one")).await?;
+    let slot = open_with_kek(&token("one")).await?;
     for round in 1..=3 {
-        quirk(&format!("close={round}"));
+        set_quirks(&format!("close={round}"));
         for _ in 0..20 {
-            used(&slot).await?.expose(|key| assert_eq!(key, b"key"));
+            round_trip(&slot).await?.expose(|key| assert_eq!(key, b"key"));
         }
     }
     slot.close().await;
@@ -138,18 +140,18 @@ async fn closed_sessions() -> Result {
 #[ignore = "runs in a child"]
 async fn few_sessions() -> Result {
     // One session keeps the login, two workers get one each, and the other two workers get none.
-    quirk("sessions=3");
-    let slot = serving(&token("one")).await?;
+    set_quirks("sessions=3");
+    let slot = open_with_kek(&token("one")).await?;
     let uses = (0..200).map(|_| {
         let slot = slot.clone();
-        tokio::spawn(async move { used(&slot).await.map(drop) })
+        tokio::spawn(async move { round_trip(&slot).await.map(drop) })
     });
     for done in uses.collect::<Vec<_>>() {
         done.await??;
     }
     assert!(slot.health().borrow().is_healthy());
-    quirk("");
-    used(&slot).await?;
+    set_quirks("");
+    round_trip(&slot).await?;
     slot.close().await;
     Ok(())
 }
@@ -157,14 +159,14 @@ async fn few_sessions() -> Result {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn hung_calls() -> Result {
-    let options = Options { workers: 2, deadline: Duration::from_secs(1), ..options() };
+    let options = PoolOptions { workers: 2, deadline: Duration::from_secs(1), ..options() };
     let slot = Slot::open(token("one").config(PIN), options)?;
-    epoch(KEK, &[(&slot, "one")]).await?;
-    quirk("hang=1");
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
+    set_quirks("hang=1");
     let started = Instant::now();
     let mut hung = 0;
     while started.elapsed() < Duration::from_secs(4) {
-        match used(&slot).await {
+        match round_trip(&slot).await {
             Ok(_) => {}
             Err(HsmError::Deadline(_)) => hung += 1,
             Err(other) => panic!("{other}"),
@@ -172,11 +174,11 @@ async fn hung_calls() -> Result {
     }
     assert!(hung <= 1, "one call hangs, and no other is affected: {hung}");
     assert!(slot.health().borrow().is_healthy());
-    quirk("hang=1000");
-    becomes(&slot, |health| !health.is_healthy()).await;
-    quirk("");
-    becomes(&slot, hsm::Health::is_healthy).await;
-    used(&slot).await?;
+    set_quirks("hang=1000");
+    wait_for_health(&slot, |health| !health.is_healthy()).await;
+    set_quirks("");
+    wait_for_health(&slot, hsm::SlotHealth::is_healthy).await;
+    round_trip(&slot).await?;
     slot.close().await;
     Ok(())
 }
@@ -184,15 +186,15 @@ async fn hung_calls() -> Result {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn slow_calls() -> Result {
-    let slot = serving(&token("one")).await?;
-    quirk("slow=200");
+    let slot = open_with_kek(&token("one")).await?;
+    set_quirks("slow=200");
     let started = Instant::now();
     for _ in 0..4 {
-        used(&slot).await?;
+        round_trip(&slot).await?;
     }
     assert!(started.elapsed() >= Duration::from_millis(800), "it is slow");
     assert!(slot.health().borrow().is_healthy());
-    quirk("");
+    set_quirks("");
     slot.close().await;
     Ok(())
 }
@@ -200,28 +202,28 @@ async fn slow_calls() -> Result {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn failing_device() -> Result {
-    let slot = serving(&token("one")).await?;
+    let slot = open_with_kek(&token("one")).await?;
     let sealed = slot.wrap(KEK, secret(b"key"), b"aad".to_vec()).await?;
     let moved = slot.unwrap(KEK, sealed.clone(), b"elsewhere".to_vec()).await;
     assert_eq!(moved.map(drop), Err(HsmError::Integrity));
     assert!(slot.health().borrow().is_healthy(), "a damaged blob is no fault of the device");
     // Make every call fail with `CKR_DEVICE_ERROR` (48).
-    quirk("fail=48");
+    set_quirks("fail=48");
     let failed = slot.unwrap(KEK, sealed.clone(), b"aad".to_vec()).await.map(drop);
     assert!(matches!(failed, Err(HsmError::Device(_))), "{failed:?}");
-    becomes(&slot, |health| !health.is_healthy()).await;
-    quirk("");
-    becomes(&slot, hsm::Health::is_healthy).await;
+    wait_for_health(&slot, |health| !health.is_healthy()).await;
+    set_quirks("");
+    wait_for_health(&slot, hsm::SlotHealth::is_healthy).await;
     slot.unwrap(KEK, sealed, b"aad".to_vec()).await?;
     // A bad wrapped KEK and a transient device failure have the same error code, so the import is
     // retried once.
     let own = slot.node_keys("one").await?.enrolment_spki;
     for (refusals, taken) in [(1, true), (2, false)] {
         let kek = KekId([refusals; 16]);
-        let made = slot.make_epoch(kek, vec![own.clone()]).await?;
-        quirk(&format!("refuse-unwrap={refusals}"));
-        let accepted = slot.accept_share(kek, made.shares[0].clone(), made.canary).await;
-        quirk("");
+        let made = slot.generate_kek(kek, vec![own.clone()]).await?;
+        set_quirks(&format!("refuse-unwrap={refusals}"));
+        let accepted = slot.import_kek(kek, made.shares[0].clone(), made.canary).await;
+        set_quirks("");
         assert_eq!(accepted.is_ok(), taken, "{accepted:?}");
         assert!(taken || matches!(accepted, Err(HsmError::BadShare(_))), "{accepted:?}");
     }

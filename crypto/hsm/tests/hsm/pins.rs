@@ -3,11 +3,11 @@
 
 use std::process::{Child, Command};
 
-use hsm::{Health, OpenError, Pkcs11Config, RefusedPin, Slot, TokenConfig};
+use hsm::{OpenError, Pkcs11Config, RejectedPinPolicy, Slot, SlotHealth, TokenConfig};
 
-use super::child::{self, Module, logins, quirk};
+use super::child::{self, Module, logins, set_quirks};
 use super::faults::change_pin;
-use super::support::{KEK, PIN, Result, becomes, epoch, options, token};
+use super::support::{KEK, PIN, Result, distribute_kek, options, token, wait_for_health};
 
 /// The PKCS#11 token flag `CKF_USER_PIN_FINAL_TRY`.
 const FINAL_TRY: u32 = 0x2_0000;
@@ -30,21 +30,21 @@ pins!(a_token_that_is_about_to_lock_gets_no_pin, flags);
 pins!(an_operator_has_a_refused_pin_presented_once_more, retry);
 pins!(an_open_slot_presents_a_refused_pin_once_more, open_slot);
 
-fn config(pin: &str, refused_pin: RefusedPin) -> TokenConfig {
+fn config(pin: &str, refused_pin: RejectedPinPolicy) -> TokenConfig {
     let TokenConfig::Pkcs11(config) = token("one").config(pin) else { unreachable!("it is") };
     TokenConfig::Pkcs11(Pkcs11Config { refused_pin, ..config })
 }
 
 fn open(pin: &str) -> Result<Slot, OpenError> {
-    Slot::open(config(pin, RefusedPin::Withhold), options())
+    Slot::open(config(pin, RejectedPinPolicy::Withhold), options())
 }
 
 fn open_once_more(pin: &str) -> Result<Slot, OpenError> {
-    Slot::open(config(pin, RefusedPin::PresentOnce), options())
+    Slot::open(config(pin, RejectedPinPolicy::PresentOnce), options())
 }
 
 /// Opens the slot in a process of its own.
-fn open_elsewhere(pin: &str) -> Child {
+fn open_in_child(pin: &str) -> Child {
     Command::new(std::env::current_exe().expect("it has a path"))
         .args(["--exact", "--ignored", "pins::opens"])
         .env("PIN_TO_OPEN", pin)
@@ -63,10 +63,10 @@ async fn opens() -> Result {
 #[ignore = "runs in a child"]
 async fn restarts() -> Result {
     logins();
-    assert!(!open_elsewhere("wrong").wait()?.success());
+    assert!(!open_in_child("wrong").wait()?.success());
     for _ in 0..20 {
         assert_eq!(open("wrong").unwrap_err(), OpenError::WrongPin);
-        let probed = hsm::probe(config("wrong", RefusedPin::Withhold), "one", 1);
+        let probed = hsm::probe(config("wrong", RejectedPinPolicy::Withhold), "one", 1);
         assert_eq!(probed.unwrap_err(), OpenError::WrongPin);
     }
     assert_eq!(logins(), ["login 160"]);
@@ -84,8 +84,8 @@ fn processes() -> Result {
     logins();
     // Slow the logins down, so that each process checks the PIN history while another is still
     // logging in.
-    quirk("slow=100");
-    let started: Vec<_> = (0..4).map(|_| open_elsewhere("wrong")).collect();
+    set_quirks("slow=100");
+    let started: Vec<_> = (0..4).map(|_| open_in_child("wrong")).collect();
     for mut process in started {
         assert!(!process.wait()?.success());
     }
@@ -98,21 +98,21 @@ fn processes() -> Result {
 async fn unanswered() -> Result {
     const ENDED_IN_LOGIN: Option<i32> = Some(9);
     logins();
-    quirk("end-in-login");
-    assert_eq!(open_elsewhere("wrong").wait()?.code(), ENDED_IN_LOGIN);
-    assert_eq!(open_elsewhere("wrong").wait()?.code(), Some(101), "the token counted a failure");
+    set_quirks("end-in-login");
+    assert_eq!(open_in_child("wrong").wait()?.code(), ENDED_IN_LOGIN);
+    assert_eq!(open_in_child("wrong").wait()?.code(), Some(101), "the token counted a failure");
     assert_eq!(logins(), ["login 160"]);
 
-    assert_eq!(open_elsewhere(PIN).wait()?.code(), ENDED_IN_LOGIN);
-    quirk("");
+    assert_eq!(open_in_child(PIN).wait()?.code(), ENDED_IN_LOGIN);
+    set_quirks("");
     open(PIN)?.close().await;
     assert_eq!(logins(), ["login 0", "login 0"], "an ordinary crash locks nobody out");
 
-    quirk("end-in-login");
+    set_quirks("end-in-login");
     for _ in 0..2 {
-        assert_eq!(open_elsewhere(PIN).wait()?.code(), ENDED_IN_LOGIN);
+        assert_eq!(open_in_child(PIN).wait()?.code(), ENDED_IN_LOGIN);
     }
-    quirk("");
+    set_quirks("");
     assert_eq!(open(PIN).unwrap_err(), OpenError::Unanswered);
     assert_eq!(logins(), ["login 0", "login 0"], "it is not tried for ever");
     open_once_more(PIN)?.close().await;
@@ -124,10 +124,10 @@ async fn unanswered() -> Result {
 #[ignore = "runs in a child"]
 async fn flags() -> Result {
     logins();
-    quirk(&format!("token-flags={LOCKED}"));
+    set_quirks(&format!("token-flags={LOCKED}"));
     assert!(matches!(open(PIN), Err(OpenError::PinRefused(_))));
     assert!(matches!(open_once_more(PIN), Err(OpenError::PinRefused(_))));
-    quirk(&format!("token-flags={FINAL_TRY}"));
+    set_quirks(&format!("token-flags={FINAL_TRY}"));
     assert_eq!(open(PIN).unwrap_err(), OpenError::LastTry);
     assert_eq!(logins(), [""; 0]);
     open_once_more(PIN)?.close().await;
@@ -157,21 +157,21 @@ async fn retry() -> Result {
 #[ignore = "runs in a child"]
 async fn open_slot() -> Result {
     let slot = open(PIN)?;
-    epoch(KEK, &[(&slot, "one")]).await?;
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
     logins();
     slot.retry_pin().await?;
     assert_eq!(logins(), [""; 0], "it is logged in");
 
     change_pin(PIN, "a new one")?;
-    quirk("fail=48");
-    becomes(&slot, |health| !health.is_healthy()).await;
-    quirk("");
-    let is_refused = |health: &Health| matches!(health, Health::Unhealthy(why) if why.contains("the PIN is wrong"));
-    becomes(&slot, is_refused).await;
+    set_quirks("fail=48");
+    wait_for_health(&slot, |health| !health.is_healthy()).await;
+    set_quirks("");
+    let is_refused = |health: &SlotHealth| matches!(health, SlotHealth::Unhealthy(why) if why.contains("the PIN is wrong"));
+    wait_for_health(&slot, is_refused).await;
     change_pin("a new one", PIN)?;
     assert_eq!(logins(), ["login 160"]);
     slot.retry_pin().await?;
-    becomes(&slot, Health::is_healthy).await;
+    wait_for_health(&slot, SlotHealth::is_healthy).await;
     assert_eq!(logins(), ["login 0"]);
     slot.close().await;
     Ok(())

@@ -3,11 +3,15 @@
 
 use std::path::PathBuf;
 
-use hsm::{Health, KekId, OpenError, PinSource, Pkcs11Config, RefusedPin, Slot, TokenConfig};
+use hsm::{
+    KekId, OpenError, PinSource, Pkcs11Config, RejectedPinPolicy, Slot, SlotHealth, TokenConfig,
+};
 
 use super::child::{self, Module, folder, on_every_module};
 use super::contract::{self, secret};
-use super::support::{KEK, PIN, Result, becomes, embedded, epoch, options, token, verifies};
+use super::support::{
+    KEK, PIN, Result, distribute_kek, embedded, options, token, verifies, wait_for_health,
+};
 
 on_every_module!(
     "pkcs11::keeps_the_contract",
@@ -18,7 +22,7 @@ on_every_module!(
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn keeps_the_contract() -> Result {
-    contract::is_kept_by(&token("one"), &token("two")).await
+    contract::run_suite(&token("one"), &token("two")).await
 }
 
 on_every_module!(
@@ -46,7 +50,7 @@ pub(crate) async fn open_each_others_blobs(ours: &Slot, theirs: &Slot) -> Result
         (KekId([1; 16]), [(ours, "ours"), (theirs, "theirs")]),
         (KekId([2; 16]), [(theirs, "theirs"), (ours, "ours")]),
     ] {
-        epoch(kek, &slots).await?;
+        distribute_kek(kek, &slots).await?;
         for (from, to) in [(ours, theirs), (theirs, ours)] {
             let sealed = from.wrap(kek, secret(b"a data key"), b"aad".to_vec()).await?;
             let opened = to.unwrap(kek, sealed, b"aad".to_vec()).await?;
@@ -68,20 +72,21 @@ fn softhsm_recovers_when_its_directory_comes_back() {
 async fn a_removed_token_comes_back() -> Result {
     let slot = token("one").open();
     let keys = slot.node_keys("one").await?;
-    epoch(KEK, &[(&slot, "one")]).await?;
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
     let sealed = slot.wrap(KEK, secret(b"key"), b"aad".to_vec()).await?;
     let away = folder().join("tokens").with_extension("away");
 
     std::fs::rename(folder().join("tokens"), &away)?;
-    let Health::Unhealthy(reason) = becomes(&slot, |health| !health.is_healthy()).await else {
+    let SlotHealth::Unhealthy(reason) = wait_for_health(&slot, |health| !health.is_healthy()).await
+    else {
         unreachable!("waited for it")
     };
     eprintln!("unhealthy: {reason}");
     assert!(slot.unwrap(KEK, sealed.clone(), b"aad".to_vec()).await.is_err());
-    assert!(slot.holds(KEK).await.is_err(), "a removed token must not answer no");
+    assert!(slot.has_kek(KEK).await.is_err(), "a removed token must not answer no");
 
     std::fs::rename(&away, folder().join("tokens"))?;
-    becomes(&slot, Health::is_healthy).await;
+    wait_for_health(&slot, SlotHealth::is_healthy).await;
     let opened = slot.unwrap(KEK, sealed, b"aad".to_vec()).await?;
     opened.expose(|key| assert_eq!(key, b"key"));
     let signature = slot.sign(b"still me".to_vec()).await?;
@@ -107,8 +112,8 @@ async fn opening_says_why() -> Result {
             token_label: label.to_owned(),
             serial: serial.map(str::to_owned),
             pin: PinSource::File(pin_file.clone()),
-            tries: folder().join("tries"),
-            refused_pin: RefusedPin::Withhold,
+            pin_history_dir: folder().join("tries"),
+            refused_pin: RejectedPinPolicy::Withhold,
             accept: [].into(),
         };
         Slot::open(TokenConfig::Pkcs11(config), options())

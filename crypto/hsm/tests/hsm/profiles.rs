@@ -1,13 +1,13 @@
 //! Tests devices with unusual capabilities: which are rejected, how the slot adapts to the others,
 //! and what the device profile reports.
 
-use crypto::wrapped::Suite;
-use hsm::{Accept, OpenError, Slot};
+use crypto::wrapped::WrapSuite;
+use hsm::{OpenError, Slot, TokenWeakness};
 
-use super::child::{self, Module, quirk};
+use super::child::{self, Module, set_quirks};
 use super::contract::{self, secret};
 use super::pkcs11::open_each_others_blobs;
-use super::support::{KEK, PIN, Result, embedded, epoch, options, token, token_accepting};
+use super::support::{KEK, PIN, Result, distribute_kek, embedded, options, token, token_accepting};
 
 #[test]
 fn a_token_that_ignores_unwrap_templates_is_refused_unless_accepted() {
@@ -26,11 +26,11 @@ async fn templates_are_not_enforced() -> Result {
     assert!(refused.contains("hsm.accept = [\"unenforced-templates\"]"), "{refused}");
     slot.close().await;
 
-    let slot = token_accepting("one", &[Accept::UnenforcedTemplates]).open();
-    epoch(KEK, &[(&slot, "one")]).await?;
+    let slot = token_accepting("one", &[TokenWeakness::UnenforcedTemplates]).open();
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
     let info = slot.info();
     assert!(info.profile.contains("ACCEPTED unenforced-templates"), "{}", info.profile);
-    assert_eq!(info.accepted, [Accept::UnenforcedTemplates].into());
+    assert_eq!(info.accepted, [TokenWeakness::UnenforcedTemplates].into());
     let sealed = slot.wrap(KEK, secret(b"key"), b"aad".to_vec()).await?;
     slot.unwrap(KEK, sealed, b"aad".to_vec()).await?.expose(|key| assert_eq!(key, b"key"));
     slot.close().await;
@@ -47,11 +47,11 @@ fn a_token_in_use_is_not_refused_for_what_is_found_later() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn a_token_in_use_turns_out_to_be_weak() -> Result {
-    quirk("no-unwrap-template");
-    let slot = token_accepting("one", &[Accept::UnenforcedTemplates]).open();
-    epoch(KEK, &[(&slot, "one")]).await?;
+    set_quirks("no-unwrap-template");
+    let slot = token_accepting("one", &[TokenWeakness::UnenforcedTemplates]).open();
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
     slot.close().await;
-    quirk("no-unwrap-template sensitive-only");
+    set_quirks("no-unwrap-template sensitive-only");
     let slot = token("one").open();
     slot.node_keys("one").await?;
     let profile = slot.info().profile;
@@ -86,7 +86,7 @@ fn no_iv_is_used_twice_on_a_device_that_appends_what_it_is_given() {
 #[ignore = "runs in a child"]
 async fn the_device_appends_what_it_is_given() -> Result {
     let slot = token("one").open();
-    epoch(KEK, &[(&slot, "one")]).await?;
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
     let [one, other] = [
         slot.wrap(KEK, secret(b"key"), Vec::new()).await?,
         slot.wrap(KEK, secret(b"key"), Vec::new()).await?,
@@ -106,17 +106,17 @@ fn a_token_that_repeats_ivs_opens_and_seals_no_more() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn the_device_repeats_ivs() -> Result {
-    let refused = token("one").refuses(PIN).to_string();
+    let refused = token("one").open_error(PIN).to_string();
     assert!(refused.contains("uses an IV twice"), "a new one: {refused}");
 
-    quirk("append-iv");
+    set_quirks("append-iv");
     let slot = token("one").open();
-    epoch(KEK, &[(&slot, "one")]).await?;
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
     let sealed = slot.wrap(KEK, secret(b"key"), Vec::new()).await?;
     slot.close().await;
     assert!(telemetry::text().contains("strongroom_hsm_replace_token 0"));
 
-    quirk("stuck-iv");
+    set_quirks("stuck-iv");
     let slot = token("one").open();
     slot.node_keys("one").await?;
     slot.unwrap(KEK, sealed, Vec::new()).await?.expose(|key| assert_eq!(key, b"key"));
@@ -149,18 +149,18 @@ async fn the_device_makes_ivs_of_16() -> Result {
 }
 
 async fn the_device_makes_ivs(length: usize) -> Result {
-    contract::is_kept_by(&token("one"), &token("two")).await?;
+    contract::run_suite(&token("one"), &token("two")).await?;
     let folder = tempfile::tempdir()?;
     let (device, file) = (token("one").open(), embedded(folder.path(), "token").open());
     open_each_others_blobs(&device, &file).await?;
-    assert_eq!((device.suite(), file.suite()), (Suite::ChosenIv, Suite::GivenIv));
+    assert_eq!((device.suite(), file.suite()), (WrapSuite::DeviceIv, WrapSuite::HostIv));
     let sealed = device.wrap(hsm::KekId([1; 16]), secret(b"key"), Vec::new()).await?;
     assert_eq!(sealed.iv.len(), length);
     assert!(device.info().profile.contains(&format!("({length} bytes)")));
 
     // If the device stops generating IVs while in use, wrapping must fail instead of using the
     // placeholder IV.
-    quirk("");
+    set_quirks("");
     let sealed = device.wrap(hsm::KekId([1; 16]), secret(b"key"), Vec::new()).await;
     assert!(sealed.is_err(), "{sealed:?}");
     device.close().await;
@@ -176,24 +176,24 @@ fn without_aes_gcm_a_kek_is_in_memory_if_that_was_accepted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn the_kek_is_in_memory() -> Result {
-    let refused = token("one").refuses(PIN);
+    let refused = token("one").open_error(PIN);
     let OpenError::Refused(why) = &refused else { panic!("{refused}") };
     assert!(why.contains("no AES-GCM") && why.contains("kek-in-memory"), "{why}");
 
-    let accepted = |label| token_accepting(label, &[Accept::KekInMemory]);
-    contract::is_kept_by(&accepted("one"), &accepted("two")).await?;
+    let accepted = |label| token_accepting(label, &[TokenWeakness::KekInMemory]);
+    contract::run_suite(&accepted("one"), &accepted("two")).await?;
     let folder = tempfile::tempdir()?;
     let slot = accepted("one").open();
     let file = embedded(folder.path(), "token").open();
     open_each_others_blobs(&slot, &file).await?;
     assert!(slot.info().profile.contains("THE KEK IS IN MEMORY"), "{}", slot.info().profile);
-    assert_eq!(slot.info().accepted, [Accept::KekInMemory].into());
+    assert_eq!(slot.info().accepted, [TokenWeakness::KekInMemory].into());
     file.close().await;
     slot.close().await;
 
     // Once the device supports AES-GCM, its existing enrolment key is rejected, because that key
     // allows decryption.
-    quirk("");
+    set_quirks("");
     let slot = Slot::open(accepted("one").config(PIN), options())?;
     let refused = slot.node_keys("ours").await.unwrap_err().to_string();
     assert!(refused.contains("Decrypt"), "{refused}");

@@ -2,9 +2,9 @@
 
 use hsm::KekId;
 
-use super::child::{self, Module, quirk};
+use super::child::{self, Module, set_quirks};
 use super::contract::secret;
-use super::support::{KEK, Result, epoch, token, token_accepting};
+use super::support::{KEK, Result, distribute_kek, token, token_accepting};
 
 #[test]
 fn nodes_that_share_a_token_may_store_a_kek_at_once() {
@@ -25,25 +25,25 @@ fn nodes_that_share_a_device_without_aes_gcm_store_their_own_shares() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn two_nodes_store_a_share() -> Result {
-    store_at_once(&[hsm::Accept::KekInMemory]).await
+    store_at_once(&[hsm::TokenWeakness::KekInMemory]).await
 }
 
-async fn store_at_once(accept: &[hsm::Accept]) -> Result {
+async fn store_at_once(accept: &[hsm::TokenWeakness]) -> Result {
     let token = token_accepting("one", accept);
     let [one, two] = [token.open(), token.open()];
     let mut recipients = Vec::new();
     for (slot, name) in [(&one, "one"), (&two, "two")] {
         recipients.push(slot.node_keys(name).await?.enrolment_spki);
     }
-    let made = one.make_epoch(KEK, recipients).await?;
-    one.accept_share(KEK, made.shares[0].clone(), made.canary.clone()).await?;
+    let made = one.generate_kek(KEK, recipients).await?;
+    one.import_kek(KEK, made.shares[0].clone(), made.canary.clone()).await?;
     if accept.is_empty() {
         // Simulate a race in which the second node searches for the KEK before the first has stored
         // it.
-        quirk("unseen=1");
+        set_quirks("unseen=1");
     }
-    two.accept_share(KEK, made.shares[1].clone(), made.canary.clone()).await?;
-    one.accept_share(KEK, made.shares[0].clone(), made.canary.clone()).await?;
+    two.import_kek(KEK, made.shares[1].clone(), made.canary.clone()).await?;
+    one.import_kek(KEK, made.shares[0].clone(), made.canary.clone()).await?;
 
     let profile = one.info().profile;
     assert!(profile.contains("SHARED WITH two: they fail together"), "{profile}");
@@ -57,9 +57,9 @@ async fn store_at_once(accept: &[hsm::Accept]) -> Result {
     let sealed = again.wrap(KEK, secret(b"key"), Vec::new()).await?;
     two.unwrap(KEK, sealed, Vec::new()).await?.expose(|key| assert_eq!(key, b"key"));
 
-    again.forget(KEK).await?;
-    two.forget(KEK).await?;
-    assert!(!again.holds(KEK).await? && !two.holds(KEK).await?);
+    again.destroy_kek(KEK).await?;
+    two.destroy_kek(KEK).await?;
+    assert!(!again.has_kek(KEK).await? && !two.has_kek(KEK).await?);
     again.close().await;
     two.close().await;
     Ok(())
@@ -75,7 +75,7 @@ fn a_second_key_of_the_same_id_is_refused() {
 #[ignore = "runs in a child"]
 async fn somebody_adds_a_key() -> Result {
     let slot = token("one").open();
-    epoch(KEK, &[(&slot, "one")]).await?;
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
     slot.close().await;
     child::plant_key("one", KEK)?;
 
@@ -83,7 +83,7 @@ async fn somebody_adds_a_key() -> Result {
     slot.node_keys("one").await?;
     let refused = slot.wrap(KEK, secret(b"key"), Vec::new()).await.unwrap_err().to_string();
     assert!(refused.contains("different keys"), "{refused}");
-    assert!(!slot.holds(KekId([1; 16])).await?);
+    assert!(!slot.has_kek(KekId([1; 16])).await?);
     slot.close().await;
     Ok(())
 }

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
 use hsm::{
-    Accept, Health, HsmError, KekId, MadeEpoch, OpenError, Options, PinSource, Pkcs11Config,
-    RefusedPin, Slot, TokenConfig,
+    GeneratedKek, HsmError, KekId, OpenError, PinSource, Pkcs11Config, PoolOptions,
+    RejectedPinPolicy, Slot, SlotHealth, TokenConfig, TokenWeakness,
 };
 
 use super::child;
@@ -23,7 +23,7 @@ pub(crate) enum TestToken {
     /// A token in the PKCS#11 module that this child process is testing.
     Pkcs11 {
         label: String,
-        accept: Vec<Accept>,
+        accept: Vec<TokenWeakness>,
     },
 }
 
@@ -41,8 +41,8 @@ impl TestToken {
                     token_label: label.clone(),
                     serial: None,
                     pin: PinSource::File(pin_file),
-                    tries: child::folder().join("tries"),
-                    refused_pin: RefusedPin::Withhold,
+                    pin_history_dir: child::folder().join("tries"),
+                    refused_pin: RejectedPinPolicy::Withhold,
                     accept: accept.iter().copied().collect(),
                 })
             }
@@ -53,20 +53,20 @@ impl TestToken {
         Slot::open(self.config(PIN), options()).expect("the token opens")
     }
 
-    pub(crate) fn refuses(&self, pin: &str) -> OpenError {
+    pub(crate) fn open_error(&self, pin: &str) -> OpenError {
         Slot::open(self.config(pin), options()).expect_err("the PIN is wrong")
     }
 }
 
-pub(crate) fn options() -> Options {
-    Options { workers: 2, deadline: Duration::from_secs(20), ..Options::default() }
+pub(crate) fn options() -> PoolOptions {
+    PoolOptions { workers: 2, deadline: Duration::from_secs(20), ..PoolOptions::default() }
 }
 
 pub(crate) fn token(label: &str) -> TestToken {
     token_accepting(label, &[])
 }
 
-pub(crate) fn token_accepting(label: &str, accept: &[Accept]) -> TestToken {
+pub(crate) fn token_accepting(label: &str, accept: &[TokenWeakness]) -> TestToken {
     TestToken::Pkcs11 { label: label.to_owned(), accept: accept.to_vec() }
 }
 
@@ -75,14 +75,17 @@ pub(crate) fn embedded(directory: &Path, name: &str) -> TestToken {
 }
 
 /// Generates a KEK in the first slot and imports it into all the given slots.
-pub(crate) async fn epoch(kek: KekId, slots: &[(&Slot, &str)]) -> Result<MadeEpoch, HsmError> {
+pub(crate) async fn distribute_kek(
+    kek: KekId,
+    slots: &[(&Slot, &str)],
+) -> Result<GeneratedKek, HsmError> {
     let mut recipients = Vec::new();
     for (slot, name) in slots {
         recipients.push(slot.node_keys(name).await?.enrolment_spki);
     }
-    let made = slots[0].0.make_epoch(kek, recipients).await?;
+    let made = slots[0].0.generate_kek(kek, recipients).await?;
     for ((slot, _), share) in slots.iter().zip(&made.shares) {
-        slot.accept_share(kek, share.clone(), made.canary.clone()).await?;
+        slot.import_kek(kek, share.clone(), made.canary.clone()).await?;
         slot.set_canary(kek, made.canary.clone());
     }
     Ok(made)
@@ -95,7 +98,10 @@ pub(crate) fn verifies(identity_spki: &[u8], message: &[u8], signature: &[u8]) -
 }
 
 /// Waits until the slot's health satisfies `wanted`, allowing enough time for a recovery.
-pub(crate) async fn becomes(slot: &Slot, wanted: impl Fn(&Health) -> bool) -> Health {
+pub(crate) async fn wait_for_health(
+    slot: &Slot,
+    wanted: impl Fn(&SlotHealth) -> bool,
+) -> SlotHealth {
     let mut health = slot.health();
     let seen = tokio::time::timeout(Duration::from_secs(40), health.wait_for(|now| wanted(now)));
     seen.await.expect("in time").expect("the slot is open").clone()

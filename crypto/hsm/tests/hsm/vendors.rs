@@ -1,23 +1,23 @@
 //! Tests against simulations of vendor HSMs, based on the vendors' documentation
 //! (`quirks/vendors.h`).
 
-use crypto::wrapped::Suite;
-use hsm::{Accept, OpenError, Verdict};
+use crypto::wrapped::WrapSuite;
+use hsm::{OpenError, ProbeVerdict, TokenWeakness};
 
-use super::child::{self, Module, quirk};
+use super::child::{self, Module, set_quirks};
 use super::contract::{self, secret};
-use super::support::{KEK, PIN, Result, TestToken, epoch, token, token_accepting};
+use super::support::{KEK, PIN, Result, TestToken, distribute_kek, token, token_accepting};
 
 fn why_refused(token: &TestToken) -> String {
-    let refused = token.refuses(PIN);
+    let refused = token.open_error(PIN);
     let OpenError::Refused(why) = &refused else { panic!("{refused}") };
     why.clone()
 }
 
 /// Probes an empty token and asserts that it is usable. Probing must not leave any keys behind.
-fn probe(token: &TestToken) -> Verdict {
+fn probe(token: &TestToken) -> ProbeVerdict {
     let report = hsm::probe(token.config(PIN), "one", 2).unwrap();
-    assert!(report.verdict() != Verdict::Bad, "{report:#?}");
+    assert!(report.verdict() != ProbeVerdict::Bad, "{report:#?}");
     report.verdict()
 }
 
@@ -33,9 +33,9 @@ async fn aws_cloudhsm() -> Result {
     assert!(why.contains("CKA_ALLOWED_MECHANISMS"), "{why}");
     assert!(why.contains("hsm.accept = [\"unenforced-templates\"]"), "{why}");
 
-    let accepted = |label| token_accepting(label, &[Accept::UnenforcedTemplates]);
+    let accepted = |label| token_accepting(label, &[TokenWeakness::UnenforcedTemplates]);
     probe(&accepted("one"));
-    contract::is_kept_by(&accepted("one"), &accepted("two")).await?;
+    contract::run_suite(&accepted("one"), &accepted("two")).await?;
     let slot = accepted("one").open();
     slot.node_keys("one").await?;
     let profile = slot.info().profile;
@@ -52,10 +52,10 @@ fn luna_in_fips_mode_makes_the_iv_when_it_is_given_none() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn luna_in_fips_mode() -> Result {
-    contract::is_kept_by(&token("one"), &token("two")).await?;
+    contract::run_suite(&token("one"), &token("two")).await?;
     let slot = token("one").open();
     slot.node_keys("one").await?;
-    assert_eq!(slot.suite(), Suite::ChosenIv);
+    assert_eq!(slot.suite(), WrapSuite::DeviceIv);
     let sealed = slot.wrap(KEK, secret(b"key"), b"aad".to_vec()).await?;
     assert_eq!(sealed.iv.len(), 16);
     slot.close().await;
@@ -77,9 +77,9 @@ fn a_tpm_2_with_long_rsa_keys_stores_keks() {
 async fn without_aes_gcm() -> Result {
     let why = why_refused(&token("one"));
     assert!(why.contains("hsm.accept = [\"kek-in-memory\"]"), "{why}");
-    let accepted = |label| token_accepting(label, &[Accept::KekInMemory]);
+    let accepted = |label| token_accepting(label, &[TokenWeakness::KekInMemory]);
     probe(&accepted("one"));
-    contract::is_kept_by(&accepted("one"), &accepted("two")).await
+    contract::run_suite(&accepted("one"), &accepted("two")).await
 }
 
 #[test]
@@ -90,13 +90,13 @@ fn nshield_in_a_strict_fips_world_asks_for_a_card() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn nshield_without_a_card() -> Result {
-    let refused = token("one").refuses(PIN).to_string();
+    let refused = token("one").open_error(PIN).to_string();
     assert!(refused.contains("card") && !refused.contains("AES-GCM"), "{refused}");
 
-    quirk("");
+    set_quirks("");
     let slot = token("one").open();
-    epoch(KEK, &[(&slot, "one")]).await?;
-    quirk("no-card");
+    distribute_kek(KEK, &[(&slot, "one")]).await?;
+    set_quirks("no-card");
     let sealed = slot.wrap(KEK, secret(b"key"), Vec::new()).await?;
     slot.unwrap(KEK, sealed, Vec::new()).await?.expose(|key| assert_eq!(key, b"key"));
     let recipient = slot.node_keys("one").await.unwrap_err().to_string();

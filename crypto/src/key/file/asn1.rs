@@ -16,7 +16,7 @@ const ED448: &[u8] = b"\x2b\x65\x71";
 /// Decodes a DER private key. Returns `None` if the bytes look like neither a key nor a
 /// certificate.
 pub fn from_der(bytes: &[u8]) -> Option<Result<DecodedKey, KeyFileError>> {
-    let mut reader = Reader::of_sequence(bytes)?;
+    let mut reader = Reader::from_sequence(bytes)?;
     if reader.take(SEQUENCE).is_some() {
         let what = if reader.take(SEQUENCE).is_some() {
             "a certificate or a request for one"
@@ -66,7 +66,7 @@ fn from_pkcs8(whole: &[u8], algorithm: &[u8], private: &[u8]) -> Result<DecodedK
 /// testing on which one the scalar yields the file's public key.
 fn from_sec1(bytes: &[u8], outer_curve: Option<&[u8]>) -> Result<DecodedKey, KeyFileError> {
     const DAMAGED: KeyFileError = KeyFileError::Damaged("EC key");
-    let mut reader = Reader::of_sequence(bytes).ok_or(DAMAGED)?;
+    let mut reader = Reader::from_sequence(bytes).ok_or(DAMAGED)?;
     let scalar = reader.unsigned().and_then(|_version| reader.take(OCTET_STRING)).ok_or(DAMAGED)?;
     let inner_curve = reader.take(der::constructed(0)).and_then(|it| der::content(OID, it));
     let point = reader.take(der::constructed(1)).map(|it| {

@@ -87,7 +87,7 @@ impl DecodedKey {
 
     pub(super) fn from_pkcs1(der: &[u8]) -> Result<Self, KeyFileError> {
         const DAMAGED: KeyFileError = KeyFileError::Damaged("RSA key");
-        let mut numbers = Reader::of_sequence(der).ok_or(DAMAGED)?;
+        let mut numbers = Reader::from_sequence(der).ok_or(DAMAGED)?;
         let (Some(version), Some(modulus @ [first, ..])) = (numbers.unsigned(), numbers.unsigned())
         else {
             return Err(DAMAGED);

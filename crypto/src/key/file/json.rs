@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 use super::decoded::{DecodedKey, KeyFileError, KeyUsage};
 use crate::encoding::der;
 use crate::key::identifier::names;
-use crate::key::row;
+use crate::key::lookup;
 
 const SYMMETRIC: [(&str, Algorithm); 8] = [
     ("HS256", Algorithm::HmacSha256),
@@ -49,7 +49,7 @@ impl Jwk<'_> {
         let alg = self.text("alg").unwrap_or_default();
         let key = match self.text("kty").ok_or(KeyFileError::JwkMember("kty"))? {
             "oct" => DecodedKey {
-                algorithm: row(&SYMMETRIC, &alg),
+                algorithm: lookup(&SYMMETRIC, &alg),
                 ..DecodedKey::raw(&self.bytes("k")?)
             },
             _ if !self.0.contains_key("d") && !self.0.contains_key("priv") => {

@@ -3,10 +3,10 @@
 use model_types::{Algorithm, Encoding, Family, KeyFormat, Scheme};
 use proptest::prelude::*;
 
-use super::{Damage, bytes, key, keys, plain};
+use super::{Mutation, bytes, key, keys, plain};
 use crate::encoding::der::{self, OCTET_STRING, element, sequence};
 use crate::key::pkcs8::pkcs8;
-use crate::key::{Key, PublicKey, Signed, ecdsa, identifier, mldsa, mlkem, spki_of_pem};
+use crate::key::{Key, PublicKey, SigningInput, ecdsa, identifier, mldsa, mlkem, spki_from_pem};
 
 fn import(algorithm: Algorithm, material: &[u8]) -> Option<Vec<u8>> {
     Key::import(algorithm, &bytes(material)).ok().map(|key| plain(&key.into_stored()))
@@ -103,7 +103,9 @@ fn an_expanded_key_is_taken_only_beside_its_own_seed() {
 
 #[test]
 fn a_scalar_out_of_range_or_beside_another_point_is_refused() {
-    for (algorithm, key) in keys().filter(|(algorithm, _)| ecdsa::Curve::of(*algorithm).is_some()) {
+    for (algorithm, key) in
+        keys().filter(|(algorithm, _)| ecdsa::Curve::for_algorithm(*algorithm).is_some())
+    {
         let length = key.stored().len();
         let import = |scalar: &[u8], point: Option<&[u8]>| {
             import_private(algorithm, &ecdsa::sec1(scalar, point))
@@ -135,11 +137,11 @@ fn a_public_key_comes_back_from_its_pem_as_editors_leave_it() {
         let pem = public.pem();
         let edited = format!("\u{feff} \r\n{}  \r\n", pem.replace('\n', "\r\n"));
         for text in [&pem, &edited, pem.trim_end()] {
-            let spki = spki_of_pem(text).unwrap();
+            let spki = spki_from_pem(text).unwrap();
             assert_eq!(PublicKey::from_spki(algorithm, &spki).as_ref(), Some(&public));
         }
         for bad in ["", &pem.repeat(2), &pem.replace("PUBLIC", "PRIVATE"), &pem[..pem.len() - 3]] {
-            assert_eq!(spki_of_pem(bad), None, "{bad}");
+            assert_eq!(spki_from_pem(bad), None, "{bad}");
         }
     }
 }
@@ -175,8 +177,8 @@ fn asymmetric() -> impl Strategy<Value = Algorithm> {
 
 proptest! {
     #[test]
-    fn damaged_pkcs8_is_refused_or_is_a_key_that_works(algorithm in asymmetric(), damage in Damage::any()) {
-        let pkcs8 = damage.to(&plain(&key(algorithm).export(KeyFormat::Pkcs8).unwrap()));
+    fn damaged_pkcs8_is_refused_or_is_a_key_that_works(algorithm in asymmetric(), damage in Mutation::any()) {
+        let pkcs8 = damage.apply(&plain(&key(algorithm).export(KeyFormat::Pkcs8).unwrap()));
         if let Some(stored) = import(algorithm, &pkcs8) {
             prop_assert!(Key::new(algorithm, bytes(&stored)).public().is_ok());
         }
@@ -185,15 +187,15 @@ proptest! {
     #[test]
     fn a_damaged_public_key_verifies_nothing_and_panics_nowhere(
         algorithm in asymmetric(),
-        damage in Damage::any(),
+        damage in Mutation::any(),
     ) {
-        let (key, signed) = (key(algorithm), Signed::Message(b"message"));
+        let (key, signed) = (key(algorithm), SigningInput::Message(b"message"));
         let whole = key.public().unwrap();
-        let public = PublicKey::new(algorithm, damage.to(whole.raw()));
+        let public = PublicKey::new(algorithm, damage.apply(whole.raw()));
         if let Some(&scheme) = algorithm.signing_schemes().last() {
             let context: &[u8] = if scheme == Scheme::MlDsa { b"context" } else { b"" };
             let signature = key.sign(scheme, signed, context, Encoding::Der).unwrap();
-            let damaged = damage.to(&signature);
+            let damaged = damage.apply(&signature);
             prop_assert_eq!(whole.verify(scheme, signed, context, Encoding::Der, &damaged), damaged == signature);
             // Ignore the first byte, which only selects the encoding of an EC point.
             let is_same = public.raw().get(1..) == whole.raw().get(1..);
@@ -201,7 +203,7 @@ proptest! {
         }
         prop_assert!(public.jwk().contains_key("kty"));
         let _ = (public.encapsulate(), public.encrypt_oaep(Scheme::RsaOaepSha512, b""));
-        let _ = (key.agree(public.raw()), key.agree(&damage.to(&whole.spki())));
-        let _ = spki_of_pem(&String::from_utf8_lossy(&damage.to(whole.pem().as_bytes())));
+        let _ = (key.agree(public.raw()), key.agree(&damage.apply(&whole.spki())));
+        let _ = spki_from_pem(&String::from_utf8_lossy(&damage.apply(whole.pem().as_bytes())));
     }
 }

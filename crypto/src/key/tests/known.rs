@@ -6,7 +6,7 @@ use ml_kem::{EncapsulateDeterministic, EncodedSizeUser, KemCore, MlKem768};
 use model_types::{Algorithm, Encoding, KeyFormat, Scheme};
 
 use super::{bytes, plain, unhex};
-use crate::key::{Key, Signed};
+use crate::key::{Key, SigningInput};
 
 fn import(algorithm: Algorithm, material: &[u8]) -> Key {
     Key::import(algorithm, &bytes(material)).unwrap()
@@ -18,7 +18,7 @@ fn ed25519ph_is_that_of_rfc_8032() {
     let key = import(Algorithm::Ed25519, &seed);
     let public = "ec172b93ad5e563bf4932c70e1245034c35467ef2efd4d64ebf819683467e2bf";
     assert_eq!(hex::encode(key.public().unwrap().raw()), public);
-    let signature = key.sign(Scheme::Ed25519Ph, Signed::Message(b"abc"), b"", Encoding::Raw);
+    let signature = key.sign(Scheme::Ed25519Ph, SigningInput::Message(b"abc"), b"", Encoding::Raw);
     let expected = "98a70222f0b8121aa9d30f813d683f809e462b469c7ff87639499bb94e6dae41\
         31f85042463c2a355a2003d062adf5aaa10b8c61e636062aaad11c2a26083406";
     assert_eq!(hex::encode(signature.unwrap()), expected);

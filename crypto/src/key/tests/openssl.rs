@@ -6,7 +6,7 @@ use model_types::{Algorithm, Encoding, Family, KeyFormat, Scheme};
 use tempfile::NamedTempFile;
 
 use super::{bytes, key, keys, openssl, plain};
-use crate::key::{Key, Signed};
+use crate::key::{Key, SigningInput};
 
 pub(crate) fn known_to_openssl() -> impl Iterator<Item = (Algorithm, &'static Key)> {
     keys().filter(|(algorithm, _)| {
@@ -15,24 +15,24 @@ pub(crate) fn known_to_openssl() -> impl Iterator<Item = (Algorithm, &'static Ke
 }
 
 /// A temporary file that displays as its path, for use in command lines.
-pub(crate) struct File(NamedTempFile);
+pub(crate) struct TempFile(NamedTempFile);
 
-impl File {
-    pub(crate) fn of(content: impl AsRef<[u8]>) -> Self {
+impl TempFile {
+    pub(crate) fn with_content(content: impl AsRef<[u8]>) -> Self {
         let file = NamedTempFile::new().unwrap();
         std::fs::write(&file, content).unwrap();
         Self(file)
     }
 
     fn private(key: &Key) -> Self {
-        Self::of(crate::encoding::pem::encode(
+        Self::with_content(crate::encoding::pem::encode(
             "PRIVATE KEY",
             &plain(&key.export(KeyFormat::Pkcs8).unwrap()),
         ))
     }
 }
 
-impl fmt::Display for File {
+impl fmt::Display for TempFile {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.path().display().fmt(f)
     }
@@ -46,7 +46,7 @@ fn hash(scheme: Scheme) -> &'static str {
 #[test]
 fn openssl_reads_our_keys_and_we_read_its() {
     for (algorithm, key) in known_to_openssl() {
-        let private = File::private(key);
+        let private = TempFile::private(key);
         let public = openssl(&format!("pkey -in {private} -pubout"), b"");
         assert_eq!(String::from_utf8(public).unwrap(), key.public().unwrap().pem(), "{algorithm}");
     }
@@ -68,10 +68,10 @@ fn openssl_reads_our_keys_and_we_read_its() {
 
 #[test]
 fn openssl_verifies_our_signatures_and_we_verify_its() {
-    let (message, signed) = (File::of("message"), Signed::Message(b"message"));
+    let (message, signed) = (TempFile::with_content("message"), SigningInput::Message(b"message"));
     let mut schemes = 0;
     for (algorithm, key) in known_to_openssl() {
-        let private = File::private(key);
+        let private = TempFile::private(key);
         for &scheme in algorithm.signing_schemes() {
             let options = match scheme.as_str() {
                 "ed25519ph" => continue,
@@ -83,7 +83,8 @@ fn openssl_verifies_our_signatures_and_we_verify_its() {
                 _ => format!("-digest {}", hash(scheme)),
             };
             let command = format!("pkeyutl -inkey {private} -rawin -in {message} {options}");
-            let ours = File::of(key.sign(scheme, signed, b"", Encoding::Der).unwrap());
+            let ours =
+                TempFile::with_content(key.sign(scheme, signed, b"", Encoding::Der).unwrap());
             openssl(&format!("{command} -verify -sigfile {ours}"), b"");
             let theirs = openssl(&format!("{command} -sign"), b"");
             let public = key.public().unwrap();
@@ -98,7 +99,7 @@ fn openssl_verifies_our_signatures_and_we_verify_its() {
 }
 
 fn oaep(key: &Key, scheme: Scheme, direction: &str, input: &[u8]) -> Vec<u8> {
-    let (private, hash) = (File::private(key), hash(scheme));
+    let (private, hash) = (TempFile::private(key), hash(scheme));
     let options = format!("-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:{hash}");
     openssl(&format!("pkeyutl {direction} -inkey {private} {options}"), input)
 }

@@ -4,10 +4,10 @@ use model_types::{Algorithm, Encoding, Family, Scheme};
 
 use super::{bytes, key, keys, plain};
 use crate::digest::hash;
-use crate::key::{DAMAGED, Key, Signed};
+use crate::key::{DAMAGED, Key, SigningInput};
 use crate::{CryptoError, SecretBytes};
 
-const MESSAGE: Signed<'_> = Signed::Message(b"message");
+const MESSAGE: SigningInput<'_> = SigningInput::Message(b"message");
 
 #[test]
 fn every_scheme_and_encoding_verifies_its_own_signature_and_no_other() {
@@ -17,7 +17,7 @@ fn every_scheme_and_encoding_verifies_its_own_signature_and_no_other() {
             for &encoding in algorithm.encodings() {
                 let case = format!("{algorithm} {scheme} {encoding}");
                 let public = key.public().unwrap();
-                let verify = |scheme, signed: Signed<'_>, signature: &[u8]| {
+                let verify = |scheme, signed: SigningInput<'_>, signature: &[u8]| {
                     public.verify(scheme, signed, b"", encoding, signature)
                 };
                 let signature = key.sign(scheme, MESSAGE, b"", encoding).unwrap();
@@ -28,13 +28,13 @@ fn every_scheme_and_encoding_verifies_its_own_signature_and_no_other() {
                         "{case} {other}"
                     );
                 }
-                assert!(!verify(scheme, Signed::Message(b"massage"), &signature), "{case}");
+                assert!(!verify(scheme, SigningInput::Message(b"massage"), &signature), "{case}");
                 for bad in [&[][..], &signature[1..], &[&signature[..], &[0]].concat()] {
                     assert!(!verify(scheme, MESSAGE, bad), "{case}");
                 }
                 if let Some(digest) = scheme.digest().map(|function| hash(function, b"message")) {
-                    assert!(verify(scheme, Signed::Digest(&digest), &signature), "{case}");
-                    let signature = key.sign(scheme, Signed::Digest(&digest), b"", encoding);
+                    assert!(verify(scheme, SigningInput::Digest(&digest), &signature), "{case}");
+                    let signature = key.sign(scheme, SigningInput::Digest(&digest), b"", encoding);
                     assert!(verify(scheme, MESSAGE, &signature.unwrap()), "{case}");
                 }
                 combinations += 1;
@@ -68,7 +68,7 @@ fn a_context_is_signed_or_refused_and_never_ignored() {
 fn a_digest_of_another_length_is_refused() {
     for (algorithm, key) in keys() {
         for &scheme in algorithm.signing_schemes() {
-            let signature = key.sign(scheme, Signed::Digest(&[1; 20]), b"", Encoding::Raw);
+            let signature = key.sign(scheme, SigningInput::Digest(&[1; 20]), b"", Encoding::Raw);
             assert!(matches!(signature, Err(CryptoError::Unsupported { .. })), "{scheme}");
         }
     }

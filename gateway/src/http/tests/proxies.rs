@@ -39,7 +39,7 @@ async fn observed_client(server: &TestServer, before_tls: &[u8]) -> Option<Strin
 }
 
 #[tokio::test]
-async fn only_a_trusted_peer_tells_the_source_and_only_in_the_configured_way() {
+async fn only_trusted_proxies_can_set_the_source() {
     let local: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\0";
     let text: &[u8] = b"PROXY TCP4 192.0.2.1 127.0.0.1 50000 8443\r\n";
     let (none, twice): (&[u8], _) = (b"", HEADER.repeat(2));

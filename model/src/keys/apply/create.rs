@@ -3,21 +3,21 @@
 use model_types::{Label, Version};
 
 use crate::keys::change::CreateKey;
-use crate::keys::lifecycle::{Life, LifePatch, Phase};
+use crate::keys::lifecycle::{KeyLifecycle, LifecyclePatch, Phase};
 use crate::keys::record_keys::{self as at};
 use crate::keys::state::{Key, KeyState, KeyVersion, Rotation};
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn create_key(&mut self, new: &CreateKey) -> Result<Receipt, Stop> {
-        self.create_key_with(new, &LifePatch::default())
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn create_key(&mut self, new: &CreateKey) -> Result<Receipt, ApplyError> {
+        self.create_key_with(new, &LifecyclePatch::default())
     }
 
     pub(crate) fn create_key_with(
         &mut self,
         new: &CreateKey,
-        life: &LifePatch,
-    ) -> Result<Receipt, Stop> {
+        life: &LifecyclePatch,
+    ) -> Result<Receipt, ApplyError> {
         let rotation =
             new.rotation_period.map(|period| Rotation { period, next_at: self.now.plus(period) });
         let mut key = Key {
@@ -36,25 +36,25 @@ impl<R: Records> Applying<'_, R> {
             deletion_protection: new.deletion_protection,
             traits: new.traits,
             revision: self.revision,
-            life: Life::default(),
+            life: KeyLifecycle::default(),
         };
-        self.take_name(&key)?;
-        if self.knows_life()? {
+        self.register_key_name(&key)?;
+        if self.supports_lifecycle()? {
             let ends = [("deactivate_at", life.deactivate_at), ("expires_at", life.expires_at)];
             for (name, date) in ends {
                 self.check_future(name, date.value())?;
             }
             let waits = life.activate_at.value().is_some_and(|at| at > self.now);
-            key.life = Life {
+            key.life = KeyLifecycle {
                 owner: Some(self.by.clone()),
                 latest: Some(Version::FIRST),
                 phase: if waits { Phase::PreActive } else { Phase::Active },
                 awaits_import: new.traits.is_imported(),
                 activate_at: life.activate_at.value(),
                 expires_at: life.expires_at.value(),
-                ..Life::default()
+                ..KeyLifecycle::default()
             };
-            key.standing().settle();
+            key.lifecycle_mut().refresh_state();
             self.amend(&mut key, life)?;
         }
         let wrapped = (!new.traits.is_imported()).then(|| new.wrapped.clone());
@@ -62,11 +62,11 @@ impl<R: Records> Applying<'_, R> {
             key.id,
             KeyVersion::new(Version::FIRST, wrapped, self.now, self.revision),
         )?;
-        self.changed(key)
+        self.save_key_with_receipt(key)
     }
 
     /// Registers a new key's name and id. Fails if either is already in use.
-    pub(crate) fn take_name(&mut self, key: &Key) -> Result<(), Stop> {
+    pub(crate) fn register_key_name(&mut self, key: &Key) -> Result<(), ApplyError> {
         self.cluster()?;
         if self.draft.get(&at::key(&key.namespace, &key.name))?.is_some() {
             return Err(Reject::AlreadyExists(format!("the key {}", key.name)).into());

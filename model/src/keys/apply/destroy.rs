@@ -2,45 +2,45 @@
 
 use model_types::{KeyId, Operation, Span, Time, Version};
 
-use crate::keys::apply::write::allowed;
-use crate::keys::change::Target;
-use crate::keys::record_keys::{self as at, Due, WHOLE};
+use crate::keys::apply::write::check_key_state;
+use crate::keys::change::KeyChangeTarget;
+use crate::keys::record_keys::{self as at, ScheduledAction, WHOLE_KEY};
 use crate::keys::state::{Key, KeyState};
-use crate::keys::step::Step;
+use crate::keys::step::LifecycleStep;
 use crate::keys::view;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
 /// The maximum number of entries that one `Tick` command processes from each schedule queue.
-pub(crate) const DUE_AT_ONCE: usize = 64;
+pub(crate) const DUE_BATCH_SIZE: usize = 64;
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Schedules the destruction of one version, or of the whole key if `version` is `None`.
     pub(crate) fn schedule_destruction(
         &mut self,
-        target: &Target,
+        target: &KeyChangeTarget,
         version: Option<Version>,
         after: Option<Span>,
-    ) -> Result<Receipt, Stop> {
-        let key = self.target(target)?;
+    ) -> Result<Receipt, ApplyError> {
+        let key = self.load_target(target)?;
         if version.is_none() {
-            allowed(&key, Operation::ScheduleDestruction)?;
+            check_key_state(&key, Operation::ScheduleDestruction)?;
         }
         if key.deletion_protection {
-            let why = "the key's deletion protection is on: turn it off first";
-            return Err(Reject::WrongState(why.into()).into());
+            let message = "the key's deletion protection is on: turn it off first";
+            return Err(Reject::WrongState(message.into()).into());
         }
         let at = self.destruction_time(after)?;
         // The expected revision was checked above. Applying due transitions may have changed it
         // since, so do not check it again.
-        let target = Target { revision: None, ..target.clone() };
-        self.step(&target, version, &Step::ScheduleDestruction { at })
+        let target = KeyChangeTarget { revision: None, ..target.clone() };
+        self.step(&target, version, &LifecycleStep::ScheduleDestruction { at })
     }
 
-    fn destruction_time(&self, after: Option<Span>) -> Result<Time, Stop> {
-        let least = crate::cluster::view::settings(&self.draft)?.min_destruction_after;
-        let after = after.unwrap_or(least);
-        if after < least {
-            let seconds = least.0 / 1000;
+    fn destruction_time(&self, after: Option<Span>) -> Result<Time, ApplyError> {
+        let min = crate::cluster::view::settings(&self.draft)?.min_destruction_after;
+        let after = after.unwrap_or(min);
+        if after < min {
+            let seconds = min.0 / 1000;
             return Err(Reject::Invalid(format!("`after` must be at least {seconds}s")).into());
         }
         Ok(self.now.plus(after))
@@ -48,29 +48,29 @@ impl<R: Records> Applying<'_, R> {
 
     /// Destroys the keys and versions whose waiting period has ended, removing their wrapped
     /// material from the state.
-    pub(crate) fn destroy_due(&mut self) -> Result<(), Stop> {
-        for kind in [Due::DestroyKey, Due::DestroyVersion] {
-            for (_, id, version) in view::due(&self.draft, kind, self.now, DUE_AT_ONCE)? {
-                let key = self.key_of(id)?;
-                if version == WHOLE {
-                    self.append_about(&key, WHOLE, "destroy_key")?;
+    pub(crate) fn destroy_due(&mut self) -> Result<(), ApplyError> {
+        for kind in [ScheduledAction::DestroyKey, ScheduledAction::DestroyVersion] {
+            for (_, id, version) in view::due(&self.draft, kind, self.now, DUE_BATCH_SIZE)? {
+                let key = self.load_key(id)?;
+                if version == WHOLE_KEY {
+                    self.append_key_event(&key, WHOLE_KEY, "destroy_key")?;
                     self.destroy_key(id)?;
                 } else {
-                    self.append_about(&key, version, "destroy_version")?;
+                    self.append_key_event(&key, version, "destroy_version")?;
                     self.destroy_version(&key, version)?;
-                    self.changed(key)?;
+                    self.save_key_with_receipt(key)?;
                 }
             }
         }
         Ok(())
     }
 
-    pub(crate) fn destroy_key(&mut self, id: KeyId) -> Result<(), Stop> {
-        let key = Key { state: KeyState::Destroyed { at: self.now }, ..self.key_of(id)? };
+    pub(crate) fn destroy_key(&mut self, id: KeyId) -> Result<(), ApplyError> {
+        let key = Key { state: KeyState::Destroyed { at: self.now }, ..self.load_key(id)? };
         for version in 1..=key.latest().0 {
             self.destroy_version(&key, Version(version))?;
         }
-        let key = self.revised(key)?;
+        let key = self.save_key(key)?;
         // Remove temporary import keys completely: nothing refers to them, and their number is
         // unbounded.
         if key.is_import_key() {
@@ -81,13 +81,17 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    pub(crate) fn destroy_version(&mut self, key: &Key, version: Version) -> Result<(), Stop> {
-        let mut held = self.version_of(key, version)?;
-        if held.state.destroyed_at().is_none() {
-            self.delete_material(key.id, &mut held)?;
+    pub(crate) fn destroy_version(
+        &mut self,
+        key: &Key,
+        version: Version,
+    ) -> Result<(), ApplyError> {
+        let mut stored = self.load_version(key, version)?;
+        if stored.state.destroyed_at().is_none() {
+            self.delete_material(key.id, &mut stored)?;
             self.remove_chain(key.id, version)?;
-            held.state = KeyState::Destroyed { at: self.now };
-            self.version_changed(key, held)?;
+            stored.state = KeyState::Destroyed { at: self.now };
+            self.save_version(key, stored)?;
         }
         Ok(())
     }

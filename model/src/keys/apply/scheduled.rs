@@ -2,65 +2,69 @@
 
 use model_types::{KeyId, Operation, Version};
 
-use crate::keys::apply::destroy::DUE_AT_ONCE;
-use crate::keys::record_keys::Due;
+use crate::keys::apply::destroy::DUE_BATCH_SIZE;
+use crate::keys::record_keys::ScheduledAction;
 use crate::keys::state::{Key, KeyState};
-use crate::keys::step::Step;
+use crate::keys::step::LifecycleStep;
 use crate::keys::view;
-use crate::machine::{Applying, Receipt, Records, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records};
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     /// Runs the scheduled key transitions and destructions that are due. Called for each `Tick`
     /// command.
-    pub(crate) fn do_what_is_due(&mut self) -> Result<Receipt, Stop> {
-        for (_, id, _) in view::due(&self.draft, Due::Date, self.now, DUE_AT_ONCE)? {
-            self.take_dates(self.key_of(id)?)?;
+    pub(crate) fn run_scheduled_transitions(&mut self) -> Result<Receipt, ApplyError> {
+        for (_, id, _) in view::due(&self.draft, ScheduledAction::Date, self.now, DUE_BATCH_SIZE)? {
+            self.apply_due_transitions(self.load_key(id)?)?;
         }
-        for (_, id, _) in view::due(&self.draft, Due::Retire, self.now, DUE_AT_ONCE)? {
-            self.retire(self.key_of(id)?)?;
+        for (_, id, _) in view::due(&self.draft, ScheduledAction::Retire, self.now, DUE_BATCH_SIZE)?
+        {
+            self.retire(self.load_key(id)?)?;
         }
-        for (_, id, version) in view::due(&self.draft, Due::Material, self.now, DUE_AT_ONCE)? {
+        for (_, id, version) in
+            view::due(&self.draft, ScheduledAction::Material, self.now, DUE_BATCH_SIZE)?
+        {
             self.expire_material(id, version)?;
         }
         self.destroy_due()?;
-        self.sweep_uncounted()?;
+        self.scan_legacy_keys()?;
         Ok(Receipt::Done)
     }
 
-    fn retire(&mut self, mut key: Key) -> Result<(), Stop> {
-        for _ in 0..DUE_AT_ONCE {
+    fn retire(&mut self, mut key: Key) -> Result<(), ApplyError> {
+        for _ in 0..DUE_BATCH_SIZE {
             if self.next_retirement(&key)?.is_none_or(|at| at > self.now) {
                 break;
             }
             key.life.retirement.passed += 1;
-            let mut held = self.version_of(&key, Version(key.life.retirement.passed))?;
-            if held.state != KeyState::Disabled && held.state.word().allows(Operation::Disable) {
-                held.standing().take(&Step::Disable, self.now);
-                self.append_about(&key, held.version, "retire_version")?;
-                self.version_changed(&key, held)?;
+            let mut stored = self.load_version(&key, Version(key.life.retirement.passed))?;
+            if stored.state != KeyState::Disabled && stored.state.kind().allows(Operation::Disable)
+            {
+                stored.lifecycle_mut().apply_step(&LifecycleStep::Disable, self.now);
+                self.append_key_event(&key, stored.version, "retire_version")?;
+                self.save_version(&key, stored)?;
             }
         }
-        self.revised(key).map(drop)
+        self.save_key(key).map(drop)
     }
 
     /// Deletes a version's expired imported material. With deletion protection, disables the
     /// version instead.
-    fn expire_material(&mut self, id: KeyId, version: Version) -> Result<(), Stop> {
-        let mut key = self.key_of(id)?;
-        let mut held = self.version_of(&key, version)?;
-        if let Some(imported) = &mut held.imported {
+    fn expire_material(&mut self, id: KeyId, version: Version) -> Result<(), ApplyError> {
+        let mut key = self.load_key(id)?;
+        let mut stored = self.load_version(&key, version)?;
+        if let Some(imported) = &mut stored.imported {
             imported.expires_at = None;
         }
         if !key.deletion_protection {
-            self.delete_material(id, &mut held)?;
-            held.standing().settle();
-        } else if held.state.word().allows(Operation::Disable) {
-            held.standing().take(&Step::Disable, self.now);
+            self.delete_material(id, &mut stored)?;
+            stored.lifecycle_mut().refresh_state();
+        } else if stored.state.kind().allows(Operation::Disable) {
+            stored.lifecycle_mut().apply_step(&LifecycleStep::Disable, self.now);
         }
-        self.append_about(&key, version, "expire_material")?;
-        let held = self.version_changed(&key, held)?;
-        key.life.awaits_import |= version == key.primary && held.wrapped.is_none();
-        key.standing().settle();
-        self.revised(key).map(drop)
+        self.append_key_event(&key, version, "expire_material")?;
+        let stored = self.save_version(&key, stored)?;
+        key.life.awaits_import |= version == key.primary && stored.wrapped.is_none();
+        key.lifecycle_mut().refresh_state();
+        self.save_key(key).map(drop)
     }
 }

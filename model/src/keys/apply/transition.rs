@@ -2,43 +2,43 @@
 
 use model_types::{Operation, Version};
 
-use crate::keys::apply::write::{allowed, version_allowed};
-use crate::keys::change::Target;
-use crate::keys::step::Step;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::keys::apply::write::{check_key_state, check_version_state};
+use crate::keys::change::KeyChangeTarget;
+use crate::keys::step::LifecycleStep;
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     pub(crate) fn step(
         &mut self,
-        target: &Target,
+        target: &KeyChangeTarget,
         version: Option<Version>,
-        step: &Step,
-    ) -> Result<Receipt, Stop> {
-        let before = self.target(target)?;
-        if let Step::Compromise { occurred_at: Some(at), .. } = step
-            && *at > self.now.plus(crate::MAX_JUMP)
+        step: &LifecycleStep,
+    ) -> Result<Receipt, ApplyError> {
+        let before = self.load_target(target)?;
+        if let LifecycleStep::Compromise { occurred_at: Some(at), .. } = step
+            && *at > self.now.plus(crate::CLOCK_JUMP_MAX)
         {
             return Err(Reject::Invalid("`occurred_at` is in the future".into()).into());
         }
         let Some(version) = version else {
-            allowed(&before, step.operation())?;
+            check_key_state(&before, step.operation())?;
             let mut key = before.clone();
-            key.standing().take(step, self.now);
+            key.lifecycle_mut().apply_step(step, self.now);
             if key == before {
                 return Ok(Receipt::Key(Box::new(key)));
             }
-            return self.changed(key.at(self.now));
+            return self.save_key_with_receipt(key.as_of(self.now));
         };
-        allowed(&before, Operation::Maintain)?;
-        let held = self.version_of(&before, version)?;
-        version_allowed(&held, step.operation())?;
-        let mut next = held.clone();
-        next.standing().take(step, self.now);
+        check_key_state(&before, Operation::Maintain)?;
+        let stored = self.load_version(&before, version)?;
+        check_version_state(&stored, step.operation())?;
+        let mut next = stored.clone();
+        next.lifecycle_mut().apply_step(step, self.now);
         let id = before.id;
-        if next != held {
-            next = self.version_changed(&before, next)?;
-            self.changed(before)?;
+        if next != stored {
+            next = self.save_version(&before, next)?;
+            self.save_key_with_receipt(before)?;
         }
-        Ok(Receipt::Version { key: id, version: Box::new(next.without_bytes()) })
+        Ok(Receipt::Version { key: id, version: Box::new(next.without_material()) })
     }
 }

@@ -2,19 +2,19 @@
 
 use model_types::{Label, Operation, Time};
 
-use crate::keys::change::{KeyPatch, Target};
-use crate::keys::lifecycle::{Edit, LifePatch, Phase};
+use crate::keys::change::{KeyChangeTarget, KeyPatch};
+use crate::keys::lifecycle::{Edit, LifecyclePatch, Phase};
 use crate::keys::state::{Key, Rotation};
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject};
 
-impl<R: Records> Applying<'_, R> {
+impl<R: Records> ApplyContext<'_, R> {
     pub(crate) fn update_key(
         &mut self,
-        target: &Target,
+        target: &KeyChangeTarget,
         patch: &KeyPatch,
-        life: &LifePatch,
-    ) -> Result<Receipt, Stop> {
-        let mut key = self.target_for(target, Operation::Update)?;
+        life: &LifecyclePatch,
+    ) -> Result<Receipt, ApplyError> {
+        let mut key = self.load_target_for(target, Operation::Update)?;
         let known = (key.labels.clone(), key.life.rules);
         if let Some(description) = &patch.description {
             key.description.clone_from(description);
@@ -46,13 +46,17 @@ impl<R: Records> Applying<'_, R> {
             key.deletion_protection = protection;
         }
         self.amend(&mut key, life)?;
-        if (&key.labels, key.life.rules) != (&known.0, known.1) && self.knows_life()? {
+        if (&key.labels, key.life.rules) != (&known.0, known.1) && self.supports_lifecycle()? {
             key.life.rules.revision = self.revision;
         }
-        self.changed(key.at(self.now))
+        self.save_key_with_receipt(key.as_of(self.now))
     }
 
-    pub(crate) fn amend(&mut self, key: &mut Key, patch: &LifePatch) -> Result<(), Stop> {
+    pub(crate) fn amend(
+        &mut self,
+        key: &mut Key,
+        patch: &LifecyclePatch,
+    ) -> Result<(), ApplyError> {
         // Reject past dates, because a mistyped year would deactivate the key permanently.
         let changed = patch.deactivate_at.value().filter(|at| Some(*at) != key.life.deactivate_at);
         self.check_future("deactivate_at", changed)?;
@@ -63,9 +67,9 @@ impl<R: Records> Applying<'_, R> {
             ("protect_from", patch.protect_from, &mut key.life.protect_from),
         ] {
             if edit.value().is_some_and(|version| !(1..=key.primary.0).contains(&version.0)) {
-                let why =
+                let message =
                     format!("`{name}` must be from 1 to the primary version, {}", key.primary);
-                return Err(Reject::Invalid(why).into());
+                return Err(Reject::Invalid(message).into());
             }
             edit.apply_to(field);
         }
@@ -76,16 +80,16 @@ impl<R: Records> Applying<'_, R> {
         patch.bytes_max.apply_to(&mut key.life.limits.bytes);
         patch.destruction_unused_for.apply_to(&mut key.life.destruction_unused_for);
         if !patch.material_expires_at.is_keep() {
-            let mut held = self.version_of(key, key.primary)?;
-            if held.imported.is_none() && patch.material_expires_at.value().is_some() {
-                let why = "`material_expires_at`: the primary version has no imported material";
-                return Err(Reject::Invalid(why.into()).into());
+            let mut stored = self.load_version(key, key.primary)?;
+            if stored.imported.is_none() && patch.material_expires_at.value().is_some() {
+                let message = "`material_expires_at`: the primary version has no imported material";
+                return Err(Reject::Invalid(message.into()).into());
             }
-            let mut date = held.material_expires_at();
+            let mut date = stored.material_expires_at();
             postpone("material_expires_at", patch.material_expires_at, &mut date)?;
-            if let Some(imported) = &mut held.imported {
+            if let Some(imported) = &mut stored.imported {
                 imported.expires_at = date;
-                self.version_changed(key, held)?;
+                self.save_version(key, stored)?;
             }
         }
         Ok(())
@@ -99,7 +103,7 @@ impl<R: Records> Applying<'_, R> {
     }
 }
 
-fn amend_dates(key: &mut Key, patch: &LifePatch) -> Result<(), Reject> {
+fn amend_dates(key: &mut Key, patch: &LifecyclePatch) -> Result<(), Reject> {
     let life = &mut key.life;
     let before = (life.activate_at, life.deactivate_at);
     patch.activate_at.apply_to(&mut life.activate_at);
@@ -124,9 +128,9 @@ fn amend_dates(key: &mut Key, patch: &LifePatch) -> Result<(), Reject> {
     Ok(())
 }
 
-fn amend_rotation(key: &mut Key, patch: &LifePatch, now: Time) -> Result<(), Reject> {
+fn amend_rotation(key: &mut Key, patch: &LifecyclePatch, now: Time) -> Result<(), Reject> {
     if key.rotation.is_some() && key.traits.is_imported() {
-        return Err(Reject::not_rotated());
+        return Err(Reject::imported_key_rotation());
     }
     patch.retire_after.apply_to(&mut key.life.retirement.after);
     patch.jitter.apply_to(&mut key.life.jitter);
@@ -151,7 +155,7 @@ pub(crate) fn postpone(
     edit: Edit<Time>,
     date: &mut Option<Time>,
 ) -> Result<(), Reject> {
-    let why = match (edit.value(), *date) {
+    let message = match (edit.value(), *date) {
         (Some(_), None) => "cannot be added later",
         (Some(new), Some(old)) if new < old => {
             "can only be moved to a later time, or be removed with `null`"
@@ -161,5 +165,5 @@ pub(crate) fn postpone(
             return Ok(());
         }
     };
-    Err(Reject::Invalid(format!("`{name}` {why}")))
+    Err(Reject::Invalid(format!("`{name}` {message}")))
 }

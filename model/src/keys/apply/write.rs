@@ -3,73 +3,81 @@
 use model_types::limits::PUBLISHED_KEYS_MAX;
 use model_types::{KeyId, Namespace, Operation, Span, State, Time, Version};
 
-use crate::kek::{Counting, Wraps};
-use crate::keys::lifecycle::{LIFE_FORMAT, Phase, Staging, Transition};
-use crate::keys::record_keys::{self as at, Due, WHOLE};
+use crate::kek::{EpochIndexUpdate, WrapCounts};
+use crate::keys::lifecycle::{LIFECYCLE_FORMAT, Phase, Staging, Transition};
+use crate::keys::record_keys::{self as at, ScheduledAction, WHOLE_KEY};
 use crate::keys::residual_copies::Deletion;
-use crate::keys::state::{Key, KeyVersion, Wrapped};
+use crate::keys::state::{Key, KeyVersion, WrappedMaterial};
 use crate::keys::view;
 use crate::machine::records::read;
-use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop};
+use crate::machine::{ApplyContext, ApplyError, Receipt, Records, Reject, StateReadError};
 
 const TRANSITIONS_MAX: usize = 16;
 
-impl<R: Records> Applying<'_, R> {
-    pub(crate) fn knows_life(&self) -> Result<bool, Stop> {
-        Ok(self.cluster()?.format >= LIFE_FORMAT)
+impl<R: Records> ApplyContext<'_, R> {
+    pub(crate) fn supports_lifecycle(&self) -> Result<bool, ApplyError> {
+        Ok(self.cluster()?.format >= LIFECYCLE_FORMAT)
     }
 
     /// Adds a new version to a key and makes it primary.
-    pub(crate) fn take_next_version(
+    pub(crate) fn rotate_to_next_version(
         &mut self,
         key: Key,
-        wrapped: &Wrapped,
-    ) -> Result<Receipt, Stop> {
+        wrapped: &WrappedMaterial,
+    ) -> Result<Receipt, ApplyError> {
         let next = key.latest().next();
-        self.take_version(
+        self.add_primary_version(
             key,
             KeyVersion::new(next, Some(wrapped.clone()), self.now, self.revision),
         )
     }
 
-    pub(crate) fn take_version(&mut self, mut key: Key, next: KeyVersion) -> Result<Receipt, Stop> {
+    pub(crate) fn add_primary_version(
+        &mut self,
+        mut key: Key,
+        next: KeyVersion,
+    ) -> Result<Receipt, ApplyError> {
         if key.primary != key.latest() {
             key.life.retirement.not_before = self.now;
         }
-        key.life.latest = self.knows_life()?.then_some(next.version);
+        key.life.latest = self.supports_lifecycle()?.then_some(next.version);
         key.make_primary(next.version);
         self.add_version(key.id, next)?;
         key.schedule_rotation(self.now);
-        self.changed(key)
+        self.save_key_with_receipt(key)
     }
 
-    pub(crate) fn add_version(&mut self, id: KeyId, new: KeyVersion) -> Result<(), Stop> {
+    pub(crate) fn add_version(&mut self, id: KeyId, new: KeyVersion) -> Result<(), ApplyError> {
         if let Some(wrapped) = &new.wrapped {
-            self.take_material(id, new.version, wrapped)?;
+            self.register_material(id, new.version, wrapped)?;
         }
         self.put_version(id, None, &KeyVersion { revision: self.revision, ..new });
         Ok(())
     }
 
-    pub(crate) fn take_material(
+    pub(crate) fn register_material(
         &mut self,
         id: KeyId,
         version: Version,
-        wrapped: &Wrapped,
-    ) -> Result<(), Stop> {
+        wrapped: &WrappedMaterial,
+    ) -> Result<(), ApplyError> {
         let active = self.cluster()?.active_epoch;
         if wrapped.epoch != active {
             return Err(Reject::StaleEpoch { active }.into());
         }
-        self.count_under(active, id, version, Counting::Comes)?;
-        self.count_wraps(active, Wraps { all: 1, moved: 0 })
+        self.update_epoch_index(active, id, version, EpochIndexUpdate::Add)?;
+        self.count_wraps(active, WrapCounts { all: 1, moved: 0 })
     }
 
-    pub(crate) fn delete_material(&mut self, id: KeyId, held: &mut KeyVersion) -> Result<(), Stop> {
-        if let Some(wrapped) = held.wrapped.take() {
-            self.count_under(wrapped.epoch, id, held.version, Counting::Leaves)?;
-            self.unmark_exposed(id, held.version)?;
-            if self.knows_life()? {
+    pub(crate) fn delete_material(
+        &mut self,
+        id: KeyId,
+        stored: &mut KeyVersion,
+    ) -> Result<(), ApplyError> {
+        if let Some(wrapped) = stored.wrapped.take() {
+            self.update_epoch_index(wrapped.epoch, id, stored.version, EpochIndexUpdate::Remove)?;
+            self.unmark_exposed(id, stored.version)?;
+            if self.supports_lifecycle()? {
                 self.draft.put(at::deletion(), &Deletion { at: self.now, revision: self.revision });
             }
         }
@@ -77,65 +85,70 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Loads a key that another record refers to. A missing key means that the state is corrupt.
-    pub(crate) fn key_of(&self, id: KeyId) -> Result<Key, Broken> {
-        view::key_by_id(&self.draft, id)?.ok_or_else(|| Broken(format!("the key {id} is missing")))
+    pub(crate) fn load_key(&self, id: KeyId) -> Result<Key, StateReadError> {
+        view::key_by_id(&self.draft, id)?
+            .ok_or_else(|| StateReadError(format!("the key {id} is missing")))
     }
 
-    pub(crate) fn version_of(&self, key: &Key, version: Version) -> Result<KeyVersion, Stop> {
+    pub(crate) fn load_version(
+        &self,
+        key: &Key,
+        version: Version,
+    ) -> Result<KeyVersion, ApplyError> {
         let missing = || Reject::NotFound(format!("version {version} of the key {}", key.name));
         Ok(view::version(&self.draft, key.id, version)?.ok_or_else(missing)?)
     }
 
     /// Stores a changed key version. The caller must also write the key, so that the key's revision
     /// changes.
-    pub(crate) fn version_changed(
+    pub(crate) fn save_version(
         &mut self,
         key: &Key,
-        held: KeyVersion,
-    ) -> Result<KeyVersion, Stop> {
-        let before = self.version_of(key, held.version)?;
-        let held = KeyVersion { revision: self.revision, ..held };
-        self.put_version(key.id, Some(&before), &held);
+        stored: KeyVersion,
+    ) -> Result<KeyVersion, ApplyError> {
+        let before = self.load_version(key, stored.version)?;
+        let stored = KeyVersion { revision: self.revision, ..stored };
+        self.put_version(key.id, Some(&before), &stored);
         // Destroying a key destroys all its versions. Recording each of them would flood the
         // bounded state history.
-        if before.state.word() != held.state.word() && key.state.destroyed_at().is_none() {
-            self.note_transition(key, Some(held.version), held.state.word())?;
+        if before.state.kind() != stored.state.kind() && key.state.destroyed_at().is_none() {
+            self.record_transition(key, Some(stored.version), stored.state.kind())?;
         }
-        Ok(held)
+        Ok(stored)
     }
 
-    fn put_version(&mut self, id: KeyId, before: Option<&KeyVersion>, held: &KeyVersion) {
-        let queues: [(Due, When<KeyVersion>); 2] = [
-            (Due::DestroyVersion, |held| held.state.destroy_at()),
-            (Due::Material, KeyVersion::material_expires_at),
+    fn put_version(&mut self, id: KeyId, before: Option<&KeyVersion>, stored: &KeyVersion) {
+        let queues: [(ScheduledAction, DueTimeFn<KeyVersion>); 2] = [
+            (ScheduledAction::DestroyVersion, |stored| stored.state.destroy_at()),
+            (ScheduledAction::Material, KeyVersion::material_expires_at),
         ];
         for (kind, when) in queues {
-            self.requeue(kind, (id, held.version), before.and_then(when), when(held));
+            self.requeue(kind, (id, stored.version), before.and_then(when), when(stored));
         }
-        self.draft.put(at::version(id, held.version), held);
+        self.draft.put(at::version(id, stored.version), stored);
     }
 
-    pub(crate) fn changed(&mut self, key: Key) -> Result<Receipt, Stop> {
-        Ok(Receipt::Key(Box::new(self.revised(key)?)))
+    pub(crate) fn save_key_with_receipt(&mut self, key: Key) -> Result<Receipt, ApplyError> {
+        Ok(Receipt::Key(Box::new(self.save_key(key)?)))
     }
 
-    pub(crate) fn revised(&mut self, mut key: Key) -> Result<Key, Stop> {
+    pub(crate) fn save_key(&mut self, mut key: Key) -> Result<Key, ApplyError> {
         (key.updated_at, key.revision) = (self.now, self.revision);
         key.life.retirement.next_at = self.next_retirement(&key)?;
         self.put_key(&key)?;
         Ok(key)
     }
 
-    pub(crate) fn next_retirement(&self, key: &Key) -> Result<Option<Time>, Stop> {
+    pub(crate) fn next_retirement(&self, key: &Key) -> Result<Option<Time>, ApplyError> {
         let retirement = key.life.retirement;
         let successor = Version(retirement.passed.saturating_add(2));
         match retirement.after {
             Some(after)
-                if successor <= key.primary && key.state.word().allows(Operation::Maintain) =>
+                if successor <= key.primary && key.state.kind().allows(Operation::Maintain) =>
             {
                 let replaced_at = match read(&self.draft, &at::staged(key.id, successor))? {
                     Some(Staging::Promoted { at }) => at,
-                    Some(Staging::Waiting) | None => self.version_of(key, successor)?.created_at,
+                    Some(Staging::Waiting) | None => self.load_version(key, successor)?.created_at,
                 };
                 Ok(Some(replaced_at.max(retirement.not_before).plus(after)))
             }
@@ -144,17 +157,17 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Stores a key and updates its indexes, without changing its revision.
-    pub(crate) fn put_key(&mut self, key: &Key) -> Result<(), Stop> {
+    pub(crate) fn put_key(&mut self, key: &Key) -> Result<(), ApplyError> {
         let record = at::key(&key.namespace, &key.name);
         let before = read::<Key>(&self.draft, &record)?;
-        let queues: [(Due, When<Key>); 4] = [
-            (Due::DestroyKey, |key| key.state.destroy_at()),
-            (Due::Rotate, Key::rotates_at),
-            (Due::Date, Key::next_date),
-            (Due::Retire, |key| key.life.retirement.next_at),
+        let queues: [(ScheduledAction, DueTimeFn<Key>); 4] = [
+            (ScheduledAction::DestroyKey, |key| key.state.destroy_at()),
+            (ScheduledAction::Rotate, Key::rotates_at),
+            (ScheduledAction::Date, Key::next_transition_at),
+            (ScheduledAction::Retire, |key| key.life.retirement.next_at),
         ];
         for (kind, when) in queues {
-            self.requeue(kind, (key.id, WHOLE), before.as_ref().and_then(when), when(key));
+            self.requeue(kind, (key.id, WHOLE_KEY), before.as_ref().and_then(when), when(key));
         }
         self.count_key(before.as_ref(), key)?;
         match (before.as_ref().is_some_and(Key::is_published), key.is_published()) {
@@ -162,11 +175,11 @@ impl<R: Records> Applying<'_, R> {
             (true, false) => self.draft.remove(at::published(&key.namespace, key.id)),
             (false, false) | (true, true) => {}
         }
-        if let Some(before) = before.filter(|before| before.state.word() != key.state.word()) {
-            self.note_transition(&before, None, key.state.word())?;
+        if let Some(before) = before.filter(|before| before.state.kind() != key.state.kind()) {
+            self.record_transition(&before, None, key.state.kind())?;
         }
         if key.is_rotated_by_its_owner() {
-            self.review_left_out(key)?;
+            self.update_skipped_rotation(key)?;
         }
         self.draft.put(record, key);
         Ok(())
@@ -174,8 +187,8 @@ impl<R: Records> Applying<'_, R> {
 
     /// Removes a key from the list of keys awaiting manual rotation once it is rotated or
     /// permanently out of use.
-    fn review_left_out(&mut self, key: &Key) -> Result<(), Stop> {
-        let record = at::left_out(key.id);
+    fn update_skipped_rotation(&mut self, key: &Key) -> Result<(), ApplyError> {
+        let record = at::skipped_rotation(key.id);
         let has_ended = key.state.destroyed_at().is_some()
             || !matches!(key.life.phase, Phase::PreActive | Phase::Active);
         if read(&self.draft, &record)?.is_some_and(|latest| has_ended || key.primary > latest) {
@@ -184,14 +197,14 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn publish(&mut self, key: &Key) -> Result<(), Stop> {
+    fn publish(&mut self, key: &Key) -> Result<(), ApplyError> {
         if self.draft.scan(&at::all_published(&key.namespace), None, PUBLISHED_KEYS_MAX)?.len()
             == PUBLISHED_KEYS_MAX
         {
-            let why = format!(
+            let message = format!(
                 "at most {PUBLISHED_KEYS_MAX} keys of a namespace may have the label jwks=true"
             );
-            return Err(Reject::Invalid(why).into());
+            return Err(Reject::Invalid(message).into());
         }
         self.draft.put(at::published(&key.namespace, key.id), &key.id);
         Ok(())
@@ -199,7 +212,7 @@ impl<R: Records> Applying<'_, R> {
 
     fn requeue(
         &mut self,
-        kind: Due,
+        kind: ScheduledAction,
         (id, version): (KeyId, Version),
         before: Option<Time>,
         after: Option<Time>,
@@ -215,13 +228,13 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Appends a state change to the key's history. `key` is the value before the change.
-    fn note_transition(
+    fn record_transition(
         &mut self,
         key: &Key,
         version: Option<Version>,
         state: State,
-    ) -> Result<(), Stop> {
-        if key.namespace != Namespace::system() && self.knows_life()? {
+    ) -> Result<(), ApplyError> {
+        if key.namespace != Namespace::system() && self.supports_lifecycle()? {
             let mut all = view::transitions(&self.draft, key)?;
             let (by, revision) = (self.by.clone(), self.revision);
             all.push(Transition { version, state, at: self.now, by, revision });
@@ -236,8 +249,8 @@ impl Key {
     /// Schedules the next rotation. Jitter only shortens the period, and is derived from the random
     /// key id so that all replicas agree.
     pub(crate) fn schedule_rotation(&mut self, since: Time) {
-        let turn = u128::from(self.latest().0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let drawn = u128::from_be_bytes(self.id.0) ^ turn;
+        let version_salt = u128::from(self.latest().0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let drawn = u128::from_be_bytes(self.id.0) ^ version_salt;
         let early = self.life.jitter.map_or(0, |jitter| drawn % (u128::from(jitter.0) + 1));
         let early = u64::try_from(early).expect("it is at most the jitter");
         if let Some(rotation) = &mut self.rotation {
@@ -250,29 +263,29 @@ impl Key {
         self.primary = version;
         (self.life.is_worn, self.life.awaits_import) = (false, false);
         self.life.retirement.passed = self.life.retirement.passed.min(version.0 - 1);
-        self.standing().settle();
+        self.lifecycle_mut().refresh_state();
     }
 }
 
 /// Returns the time at which a key or version is due in one of the schedule queues.
-type When<T> = fn(&T) -> Option<Time>;
+type DueTimeFn<T> = fn(&T) -> Option<Time>;
 
-pub(crate) fn allowed(key: &Key, operation: Operation) -> Result<(), Reject> {
-    let state = key.state.word();
+pub(crate) fn check_key_state(key: &Key, operation: Operation) -> Result<(), Reject> {
+    let state = key.state.kind();
     if state.allows(operation) {
         return Ok(());
     }
-    let refusal = Reject::WrongKeyState { state: key.state };
-    Err(nothing_to_cancel("the key", state, operation).unwrap_or(refusal))
+    let rejection = Reject::WrongKeyState { state: key.state };
+    Err(nothing_to_cancel("the key", state, operation).unwrap_or(rejection))
 }
 
-pub(crate) fn version_allowed(held: &KeyVersion, operation: Operation) -> Result<(), Reject> {
-    let (state, what) = (held.state.word(), format!("version {}", held.version));
+pub(crate) fn check_version_state(stored: &KeyVersion, operation: Operation) -> Result<(), Reject> {
+    let (state, what) = (stored.state.kind(), format!("version {}", stored.version));
     if state.allows(operation) {
         return Ok(());
     }
-    let refusal = Reject::WrongState(state.refusal(&what));
-    Err(nothing_to_cancel(&what, state, operation).unwrap_or(refusal))
+    let rejection = Reject::WrongState(state.rejection_message(&what));
+    Err(nothing_to_cancel(&what, state, operation).unwrap_or(rejection))
 }
 
 fn nothing_to_cancel(what: &str, state: State, operation: Operation) -> Option<Reject> {

@@ -28,7 +28,7 @@ words! {
 
 /// The levels of the resource hierarchy, from widest to narrowest.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub enum Level {
+pub enum ScopeLevel {
     Cluster,
     Namespace,
     Key,
@@ -49,9 +49,9 @@ macro_rules! rights {
             }
 
             /// The kinds of resource that this permission applies to.
-            pub const fn levels(self) -> &'static [Level] {
+            pub const fn levels(self) -> &'static [ScopeLevel] {
                 match self {
-                    $($(Self::$right)|+ => &[$(Level::$level),+],)+
+                    $($(Self::$right)|+ => &[$(ScopeLevel::$level),+],)+
                 }
             }
         }
@@ -150,7 +150,7 @@ impl Right {
     }
 
     /// Whether this permission manages, revokes or reads access control data.
-    pub fn is_about_access(self) -> bool {
+    pub fn is_access_control(self) -> bool {
         self.is_in(&[RightGroup::ManageAccess, RightGroup::RevokeAccess, RightGroup::ReadAccess])
     }
 
@@ -165,19 +165,19 @@ impl Right {
 
     /// Whether roles and namespace or cluster policies can still grant this permission on a
     /// `policy_only` key.
-    pub fn outlasts_policy_only(self) -> bool {
-        self.is_about_access() || self.is_in(&[RightGroup::RevokeKeys, RightGroup::ReadKeys])
+    pub fn is_exempt_from_policy_only(self) -> bool {
+        self.is_access_control() || self.is_in(&[RightGroup::RevokeKeys, RightGroup::ReadKeys])
     }
 
     /// Whether this permission can be used in a frozen namespace.
-    pub fn outlasts_freeze(self) -> bool {
+    pub fn is_allowed_when_frozen(self) -> bool {
         self.reads() || self.revokes() || matches!(self, Self::ThawNamespace | Self::DeletePolicy)
     }
 
     /// Whether this permission is always checked at cluster scope, regardless of the request's
     /// namespace.
-    pub fn is_of_cluster(self) -> bool {
-        self.levels() == [Level::Cluster]
+    pub fn is_cluster_scoped(self) -> bool {
+        self.levels() == [ScopeLevel::Cluster]
             // A tenant must not unfreeze its own namespace, or read or revoke resources that all
             // tenants share.
             || matches!(self, Self::ThawNamespace | Self::RevokePrincipal | Self::ListIssuers | Self::ExportAudit)
@@ -192,7 +192,7 @@ impl Right {
 impl TokenRole {
     pub fn has(self, right: Right) -> bool {
         use RightGroup as Group;
-        let (groups, besides): (&[Group], &[Right]) = match self {
+        let (groups, extra_rights): (&[Group], &[Right]) = match self {
             Self::Officer => (
                 &[Group::ManageKeys, Group::RevokeKeys, Group::ReadKeys, Group::ApproveChanges],
                 &[],
@@ -216,6 +216,6 @@ impl TokenRole {
                 &[],
             ),
         };
-        right.is_in(groups) || besides.contains(&right)
+        right.is_in(groups) || extra_rights.contains(&right)
     }
 }

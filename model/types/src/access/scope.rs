@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{KeyName, Level, Namespace};
+use crate::{KeyName, Namespace, ScopeLevel};
 
 /// The whole cluster, one namespace or one key. Do not reorder the variants, because their indexes
 /// are stored.
@@ -16,11 +16,11 @@ pub enum Scope {
 }
 
 impl Scope {
-    pub fn level(&self) -> Level {
+    pub fn level(&self) -> ScopeLevel {
         match self {
-            Self::Cluster => Level::Cluster,
-            Self::Namespace(_) => Level::Namespace,
-            Self::Key(..) => Level::Key,
+            Self::Cluster => ScopeLevel::Cluster,
+            Self::Namespace(_) => ScopeLevel::Namespace,
+            Self::Key(..) => ScopeLevel::Key,
         }
     }
 

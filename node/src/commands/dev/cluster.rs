@@ -16,15 +16,15 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
 use super::mark::mark;
-use super::plan::{Plan, PlannedNode, Ports, SlotKind};
+use super::plan::{ClusterPlan, PlannedNode, Ports, SlotKind};
 use super::prepare::prepare;
-use super::servers::{START, Servers, died, start, stop};
+use super::servers::{START_TIMEOUT, Servers, start, stop, wait_for_any_exit};
 use super::{files, members};
 use crate::admin::{self, AWAITING_PIN, AdminClient, NodeView};
 use crate::commands::membership;
 
 #[derive(clap::Args, Debug)]
-pub(super) struct Cluster {
+pub(super) struct DevOptions {
     /// The number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
@@ -59,8 +59,8 @@ pub(super) struct Cluster {
     recovery_kit: bool,
 }
 
-pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
-    let Cluster {
+pub(super) async fn run(cluster: DevOptions) -> Result<(), String> {
+    let DevOptions {
         nodes,
         data_dir,
         base_port,
@@ -76,17 +76,17 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
     // Also stop the nodes when the terminal is closed.
     let mut hangup = signal(SignalKind::hangup()).map_err(|error| error.to_string())?;
-    let told_to_end = async {
+    let shutdown = async {
         tokio::select! {
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
             _ = hangup.recv() => {}
         }
     };
-    tokio::pin!(told_to_end);
-    let plan = Plan::new(nodes, &data_dir, ports, hsm, zones)?;
+    tokio::pin!(shutdown);
+    let plan = ClusterPlan::new(nodes, &data_dir, ports, hsm, zones)?;
     let resumed = prepare(&plan, &audit_segment_leaves)?;
-    let _running = members::Running::begin(&plan.dir)?;
+    let _running = members::ClusterLock::acquire(&plan.dir)?;
 
     cli::warn_if_unoptimized();
 
@@ -100,8 +100,8 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
             return resume(&plan, &mut servers).await;
         }
         tokio::select! {
-            built = found(&plan, minting, recovery_kit) => built,
-            () = died(&mut servers) => Err(format!(
+            built = bootstrap(&plan, minting, recovery_kit) => built,
+            () = wait_for_any_exit(&mut servers) => Err(format!(
                 "a node exited while the cluster was being built; see {}/n*/server.log",
                 plan.dir.display()
             )),
@@ -109,65 +109,67 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
     };
     tokio::select! {
         built = build => built?,
-        () = &mut told_to_end => { stop(servers).await; return Ok(()) }
+        () = &mut shutdown => { stop(servers).await; return Ok(()) }
     }
     // This fails if the saved token was revoked or the operators were replaced. The cluster works
     // anyway.
     if let Err(why) = mark(&plan).await {
-        crate::logging::say(format_args!("the cluster could not be marked for development: {why}"));
+        crate::logging::print_stderr(format_args!(
+            "the cluster could not be marked for development: {why}"
+        ));
     }
     let cargo_folder = cargo_output_folder();
     files::write_path(&plan, cargo_folder.as_deref()).map_err(|error| error.to_string())?;
     files::write_cluster(&plan, &pids).map_err(|error| error.to_string())?;
-    greet(&plan, resumed, program_to_name().filter(|_| cargo_folder.is_none()));
-    told_to_end.await;
-    say("stopping");
+    print_instructions(&plan, resumed, alias_target().filter(|_| cargo_folder.is_none()));
+    shutdown.await;
+    print_step("stopping");
     tokio::join!(stop(servers), members::stop_restarted(&plan.dir, &pids));
     Ok(())
 }
 
 /// Initialises the first node, and lets the others join one after another.
-async fn found(plan: &Plan, minting: Minting, recovery_kit: bool) -> Result<(), String> {
+async fn bootstrap(plan: &ClusterPlan, minting: Minting, recovery_kit: bool) -> Result<(), String> {
     let (first, others) = plan.nodes.split_first().expect("there is at least one node");
-    wait(first, Until::Answers).await?;
-    say("initialising");
+    wait(first, WaitCondition::Answers).await?;
+    print_step("initialising");
     let operators = cli::kit::operator_keys(&[plan.operator_key()]).map_err(|it| it.to_string())?;
-    let founded = membership::initialise(&first.admin(), &operators, 1, Some(minting)).await?;
-    files::write_founding(plan, &founded).map_err(|error| error.to_string())?;
-    wait(first, Until::Member).await?;
-    answer_callers(std::slice::from_ref(first), &founded.ca).await?;
+    let bootstrapped = membership::initialise(&first.admin(), &operators, 1, Some(minting)).await?;
+    files::write_credentials(plan, &bootstrapped).map_err(|error| error.to_string())?;
+    wait(first, WaitCondition::Member).await?;
+    wait_for_api(std::slice::from_ref(first), &bootstrapped.ca).await?;
 
     let client = Client::builder([first.address()])
-        .ca_pem(founded.ca.clone())
-        .token(founded.token.clone())
+        .ca_pem(bootstrapped.ca.clone())
+        .token(bootstrapped.token.clone())
         .build()
         .map_err(|error| error.to_string())?;
     for node in others {
-        wait(node, Until::Answers).await?;
-        say(&format!("{} joins", node.name));
+        wait(node, WaitCondition::Answers).await?;
+        print_step(&format!("{} joins", node.name));
         let token = membership::join_token(&client, &node.name).await?;
         let admin = node.admin();
         let addresses = vec![first.peer_address()];
         admin.join(&admin::Join { token, addresses, replace: false }).await?;
-        membership::approve(&client, &node.name, &plan.operator_key(), START).await?;
+        membership::approve(&client, &node.name, &plan.operator_key(), START_TIMEOUT).await?;
     }
-    wait_all(plan, Until::Member).await?;
-    say("waiting until every node votes and holds the key encryption key");
-    membership::wait_for_voters(&client, plan.nodes.len(), START).await?;
-    answer_callers(others, &founded.ca).await?;
+    wait_all(plan, WaitCondition::Member).await?;
+    print_step("waiting until every node votes and holds the key encryption key");
+    membership::wait_for_voters(&client, plan.nodes.len(), START_TIMEOUT).await?;
+    wait_for_api(others, &bootstrapped.ca).await?;
     if recovery_kit {
-        say("making a recovery kit");
+        print_step("making a recovery kit");
         let out = plan.dir.join("recovery-kit");
         let new = NewKit { name: "dev".into(), shares: 3, threshold: 2, out };
-        membership::recovery_kit(&first.address(), &founded, &operators, &new).await?;
+        membership::recovery_kit(&first.address(), &bootstrapped, &operators, &new).await?;
     }
     Ok(())
 }
 
 /// Waits until these nodes serve a certificate from the cluster's CA, which a new member gets
 /// shortly after it starts serving.
-async fn answer_callers(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
-    let deadline = Instant::now() + START;
+async fn wait_for_api(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
+    let deadline = Instant::now() + START_TIMEOUT;
     for node in nodes {
         let client = Client::builder([node.address()]).ca_pem(ca).build();
         let client = client.map_err(|error| error.to_string())?.pinned(0);
@@ -183,8 +185,8 @@ async fn answer_callers(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
 
 /// Waits for the nodes of a resumed cluster to serve. Nodes that fail are only reported, unless all
 /// do, because a cluster tolerates losing a minority.
-async fn resume(plan: &Plan, servers: &mut Servers) -> Result<(), String> {
-    let deadline = Instant::now() + START;
+async fn resume(plan: &ClusterPlan, servers: &mut Servers) -> Result<(), String> {
+    let deadline = Instant::now() + START_TIMEOUT;
     loop {
         let (mut serve, mut lost, mut late) = (0, Vec::new(), Vec::new());
         for (node, child) in plan.nodes.iter().zip(&mut servers.0) {
@@ -207,7 +209,7 @@ async fn resume(plan: &Plan, servers: &mut Servers) -> Result<(), String> {
         }
         for node in lost.into_iter().chain(late) {
             let log = node.dir.join("server.log");
-            crate::logging::say(format_args!(
+            crate::logging::print_stderr(format_args!(
                 "{} does not serve; see {}",
                 node.name,
                 log.display()
@@ -218,40 +220,40 @@ async fn resume(plan: &Plan, servers: &mut Servers) -> Result<(), String> {
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Until {
+enum WaitCondition {
     /// The admin socket answers.
     Answers,
     /// The node is a member and sees a leader.
     Member,
 }
 
-async fn wait_all(plan: &Plan, until: Until) -> Result<(), String> {
+async fn wait_all(plan: &ClusterPlan, until: WaitCondition) -> Result<(), String> {
     for node in &plan.nodes {
         wait(node, until).await?;
     }
     Ok(())
 }
 
-async fn wait(node: &PlannedNode, until: Until) -> Result<(), String> {
-    let deadline = Instant::now() + START;
+async fn wait(node: &PlannedNode, until: WaitCondition) -> Result<(), String> {
+    let deadline = Instant::now() + START_TIMEOUT;
     let admin: AdminClient = node.admin();
     while Instant::now() < deadline {
         if let Ok(NodeView { phase, .. }) = admin.node().await
-            && (until == Until::Answers || phase == "serving")
+            && (until == WaitCondition::Answers || phase == "serving")
         {
             return Ok(());
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let log = node.dir.join("server.log");
-    Err(format!("{} is not ready after {START:?}; see {}", node.name, log.display()))
+    Err(format!("{} is not ready after {START_TIMEOUT:?}; see {}", node.name, log.display()))
 }
 
-fn say(what: &str) {
+fn print_step(what: &str) {
     let _ = writeln!(std::io::stderr(), "{what} ...");
 }
 
-fn greet(plan: &Plan, resumed: bool, alias: Option<PathBuf>) {
+fn print_instructions(plan: &ClusterPlan, resumed: bool, alias: Option<PathBuf>) {
     let (bold, plain) =
         if std::io::stdout().is_terminal() { ("\x1b[1m", "\x1b[0m") } else { ("", "") };
     let count = plan.nodes.len();
@@ -274,7 +276,7 @@ fn greet(plan: &Plan, resumed: bool, alias: Option<PathBuf>) {
     page += "  echo 'attack at dawn' | strongroom encrypt --key demo > message.sealed\n";
     page += "  strongroom decrypt message.sealed\n";
     page += "  strongroom status\n";
-    let _ = writeln!(page, "  strongroom dev kill n1{}", members::at(&plan.dir));
+    let _ = writeln!(page, "  strongroom dev kill n1{}", members::data_dir_option(&plan.dir));
     // Keep the cluster running even if stdout is closed.
     let _ = cli::print(&page);
 }
@@ -286,7 +288,7 @@ fn cargo_output_folder() -> Option<PathBuf> {
 }
 
 /// Returns this executable's path, unless `strongroom` on the `PATH` already resolves to it.
-fn program_to_name() -> Option<PathBuf> {
+fn alias_target() -> Option<PathBuf> {
     let program = std::env::current_exe().ok()?;
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found =

@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::plan::{Plan, PlannedNode, SlotKind};
+use super::plan::{ClusterPlan, PlannedNode, SlotKind};
 use super::softhsm;
-use crate::admin::Founding;
+use crate::admin::BootstrapResponse;
 use crate::secret_file;
 
 /// Quotes a path for a shell, if needed.
@@ -19,7 +19,7 @@ pub(super) fn shell_word(path: &Path) -> String {
     if text.chars().all(is_plain) { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
-pub(super) fn write_founding(plan: &Plan, founded: &Founding) -> io::Result<()> {
+pub(super) fn write_credentials(plan: &ClusterPlan, founded: &BootstrapResponse) -> io::Result<()> {
     fs::write(plan.ca(), &founded.ca)?;
     secret_file::write(&plan.token(), founded.token.as_bytes())?;
     let addresses: Vec<String> = plan.nodes.iter().map(PlannedNode::address).collect();
@@ -33,7 +33,7 @@ pub(super) fn write_founding(plan: &Plan, founded: &Founding) -> io::Result<()> 
 }
 
 /// Updates the `env` file to add `folder` to `PATH`, replacing the entry from an earlier run.
-pub(super) fn write_path(plan: &Plan, folder: Option<&Path>) -> io::Result<()> {
+pub(super) fn write_path(plan: &ClusterPlan, folder: Option<&Path>) -> io::Result<()> {
     let file = plan.dir.join("env");
     let old = match fs::read_to_string(&file) {
         // The user may have deleted the `env` file, which the cluster does not need.
@@ -53,7 +53,7 @@ fn with_path(env: &str, folder: Option<&Path>) -> String {
 
 /// Writes `cluster.json` atomically, as the last step, so that its presence means that the cluster
 /// is complete.
-pub(super) fn write_cluster(plan: &Plan, pids: &[u32]) -> io::Result<()> {
+pub(super) fn write_cluster(plan: &ClusterPlan, pids: &[u32]) -> io::Result<()> {
     let token = fs::read_to_string(plan.token())?;
     let module = match plan.hsm {
         SlotKind::Softhsm => Some(softhsm::module().map_err(io::Error::other)?),
@@ -103,7 +103,7 @@ fn replace_cluster(dir: &Path, document: &Value) -> io::Result<()> {
 
 /// A node as `cluster.json` describes it.
 #[derive(Deserialize)]
-pub(super) struct Described {
+pub(super) struct DevNode {
     pub(super) id: Option<u64>,
     pub(super) name: String,
     pub(super) pid: u32,
@@ -111,7 +111,7 @@ pub(super) struct Described {
     pub(super) data_dir: PathBuf,
 }
 
-pub(super) fn read_nodes(dir: &Path) -> io::Result<Vec<Described>> {
+pub(super) fn read_nodes(dir: &Path) -> io::Result<Vec<DevNode>> {
     let mut document = read_cluster(dir)?;
     Ok(serde_json::from_value(document["nodes"].take())?)
 }

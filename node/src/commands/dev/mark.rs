@@ -7,11 +7,11 @@ use client::Client;
 use model::SAFEGUARDS_FORMAT;
 use wire::{Patch, SettingsPatch};
 
-use super::plan::{Plan, PlannedNode};
+use super::plan::{ClusterPlan, PlannedNode};
 
 /// Turns on the `development` setting. A cluster created by an older release is skipped until it
 /// has upgraded to state format 4.
-pub(super) async fn mark(plan: &Plan) -> Result<(), Box<dyn Error>> {
+pub(super) async fn mark(plan: &ClusterPlan) -> Result<(), Box<dyn Error>> {
     let (ca, token) =
         (files::read_text(&plan.dir.join("ca.pem"))?, files::read_text(&plan.dir.join("token"))?);
     let addresses = plan.nodes.iter().map(PlannedNode::address);

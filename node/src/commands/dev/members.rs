@@ -11,17 +11,17 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{Instant, sleep};
 
 use super::super::shared::text;
-use super::files::{self, Described};
-use super::servers::{self, START, STOP};
+use super::files::{self, DevNode};
+use super::servers::{self, START_TIMEOUT, STOP_TIMEOUT};
 use crate::admin::AdminClient;
-use crate::logging::say;
+use crate::logging::print_stderr;
 
 /// The default `--data-dir` of `dev` and its subcommands.
 pub(super) const DATA_DIR: &str = "strongroom-dev";
-const POLL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(clap::Args, Debug)]
-pub(super) struct Member {
+pub(super) struct NodeOptions {
     /// The name or the id of the node
     node: String,
     /// The directory of the cluster
@@ -29,47 +29,47 @@ pub(super) struct Member {
     data_dir: PathBuf,
 }
 
-pub(super) async fn kill(member: &Member) -> Result<(), String> {
+pub(super) async fn kill(member: &NodeOptions) -> Result<(), String> {
     let node = find(member)?;
     let Some(process) = node.process().await? else {
         return Err(format!("{} is not running", node.name));
     };
-    end(&node, process, Signal::KILL).await?;
-    let (name, place) = (&node.name, at(&member.data_dir));
+    stop_process(&node, process, Signal::KILL).await?;
+    let (name, place) = (&node.name, data_dir_option(&member.data_dir));
     let next = format!("{name} is killed. To start it again: strongroom dev restart {name}{place}");
     cli::print(&next).map_err(text)
 }
 
 /// Returns the `--data-dir` option to include in a suggested command, or nothing for the default
 /// directory.
-pub(super) fn at(dir: &Path) -> String {
+pub(super) fn data_dir_option(dir: &Path) -> String {
     match (dir.canonicalize(), Path::new(DATA_DIR).canonicalize()) {
         (Ok(dir), Ok(default)) if dir == default => String::new(),
         _ => format!(" --data-dir {}", files::shell_word(dir)),
     }
 }
 
-pub(super) async fn restart(member: &Member) -> Result<(), String> {
+pub(super) async fn restart(member: &NodeOptions) -> Result<(), String> {
     let (node, dir) = (find(member)?, &member.data_dir);
-    if !Running::is_there(dir) {
-        let place = at(dir);
+    if !ClusterLock::is_taken(dir) {
+        let place = data_dir_option(dir);
         return Err(format!("the cluster is stopped: `strongroom dev{place}` starts all of it"));
     }
     if let Some(process) = node.process().await?
-        && end(&node, process, Signal::TERM).await.is_err()
+        && stop_process(&node, process, Signal::TERM).await.is_err()
     {
-        end(&node, process, Signal::KILL).await?;
+        stop_process(&node, process, Signal::KILL).await?;
     }
     let log = dir.join(&node.name).join("server.log");
-    let mut child = servers::start_alone(&node.name, &node.config, &log)?;
+    let mut child = servers::start_detached(&node.name, &node.config, &log)?;
     files::write_process(dir, &node.name, child.id()).map_err(|error| error.to_string())?;
-    let deadline = Instant::now() + START;
+    let deadline = Instant::now() + START_TIMEOUT;
     while !node.admin().node().await.is_ok_and(|view| view.phase == "serving") {
         let ended = !matches!(child.try_wait(), Ok(None));
         if ended || Instant::now() >= deadline {
             return Err(format!("{} does not serve; see {}", node.name, log.display()));
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
     cli::print(&format!("{} serves", node.name)).map_err(text)
 }
@@ -81,20 +81,20 @@ pub(super) async fn stop_restarted(dir: &Path, started: &[u32]) {
         // Leave a process with another id alone: the user started it manually.
         if let Ok(Some(process)) = node.process().await
             && u32::try_from(process.as_raw_nonzero().get()) == Ok(node.pid)
-            && let Err(why) = end(node, process, Signal::TERM).await
+            && let Err(why) = stop_process(node, process, Signal::TERM).await
         {
-            say(format_args!("{why}"));
+            print_stderr(format_args!("{why}"));
         }
     }
 }
 
-fn find(Member { node, data_dir }: &Member) -> Result<Described, String> {
+fn find(NodeOptions { node, data_dir }: &NodeOptions) -> Result<DevNode, String> {
     let mut nodes = files::read_nodes(data_dir).map_err(|error| {
         let dir = data_dir.display();
         format!("{dir} holds no cluster of `strongroom dev` ({error}); see --data-dir")
     })?;
     let is_meant =
-        |it: &Described| it.name == *node || it.id.is_some_and(|id| id.to_string() == *node);
+        |it: &DevNode| it.name == *node || it.id.is_some_and(|id| id.to_string() == *node);
     match nodes.iter().position(is_meant) {
         Some(place) => Ok(nodes.swap_remove(place)),
         None => {
@@ -104,9 +104,9 @@ fn find(Member { node, data_dir }: &Member) -> Result<Described, String> {
     }
 }
 
-impl Described {
+impl DevNode {
     fn admin(&self) -> AdminClient {
-        AdminClient::of(&self.data_dir)
+        AdminClient::new(&self.data_dir)
     }
 
     async fn process(&self) -> Result<Option<Pid>, String> {
@@ -115,30 +115,30 @@ impl Described {
 }
 
 /// Signals a node's process and waits until it has unlocked its data directory.
-async fn end(node: &Described, process: Pid, signal: Signal) -> Result<(), String> {
+async fn stop_process(node: &DevNode, process: Pid, signal: Signal) -> Result<(), String> {
     kill_process(process, signal).map_err(|error| format!("{}: {error}", node.name))?;
-    let deadline = Instant::now() + STOP;
-    while is_held(&node.data_dir.join("LOCK")) {
+    let deadline = Instant::now() + STOP_TIMEOUT;
+    while is_locked(&node.data_dir.join("LOCK")) {
         if Instant::now() >= deadline {
-            return Err(format!("{} did not stop within {STOP:?}", node.name));
+            return Err(format!("{} did not stop within {STOP_TIMEOUT:?}", node.name));
         }
-        sleep(POLL).await;
+        sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }
 
 /// Whether a process has locked this file or directory.
-fn is_held(path: &Path) -> bool {
+fn is_locked(path: &Path) -> bool {
     File::open(path).is_ok_and(|file| matches!(file.try_lock(), Err(TryLockError::WouldBlock)))
 }
 
 /// Locks the directory of the cluster for as long as `strongroom dev` runs it.
-pub(super) struct Running {
+pub(super) struct ClusterLock {
     _lock: File,
 }
 
-impl Running {
-    pub(super) fn begin(dir: &Path) -> Result<Self, String> {
+impl ClusterLock {
+    pub(super) fn acquire(dir: &Path) -> Result<Self, String> {
         let folder = File::open(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
         match folder.try_lock() {
             Err(TryLockError::WouldBlock) => {
@@ -150,7 +150,7 @@ impl Running {
         }
     }
 
-    fn is_there(dir: &Path) -> bool {
-        is_held(dir)
+    fn is_taken(dir: &Path) -> bool {
+        is_locked(dir)
     }
 }

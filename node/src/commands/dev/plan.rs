@@ -11,7 +11,7 @@ pub(crate) enum SlotKind {
     Softhsm,
 }
 
-pub(super) struct Plan {
+pub(super) struct ClusterPlan {
     pub(super) dir: PathBuf,
     pub(super) hsm: SlotKind,
     pub(super) nodes: Vec<PlannedNode>,
@@ -58,7 +58,7 @@ impl PlannedNode {
     }
 
     pub(super) fn admin(&self) -> AdminClient {
-        AdminClient::of(&self.data_dir())
+        AdminClient::new(&self.data_dir())
     }
 
     pub(super) fn ports(&self) -> [u16; 3] {
@@ -66,7 +66,7 @@ impl PlannedNode {
     }
 }
 
-impl Plan {
+impl ClusterPlan {
     pub(super) fn new(
         count: u16,
         dir: &Path,

@@ -6,13 +6,13 @@ use std::path::Path;
 
 use crypto::sign::OperatorKey;
 
-use super::plan::{Plan, PlannedNode, SlotKind};
+use super::plan::{ClusterPlan, PlannedNode, SlotKind};
 use super::softhsm;
 use crate::secret_file;
 
 /// Creates the files for a first start. Returns `true` if the directory already has a cluster to
 /// resume.
-pub(super) fn prepare(plan: &Plan, segment_leaves: &str) -> Result<bool, String> {
+pub(super) fn prepare(plan: &ClusterPlan, segment_leaves: &str) -> Result<bool, String> {
     let busy: Vec<String> = plan
         .nodes
         .iter()
@@ -51,7 +51,7 @@ pub(super) fn prepare(plan: &Plan, segment_leaves: &str) -> Result<bool, String>
     Ok(false)
 }
 
-fn make(plan: &Plan, segment_leaves: &str) -> Result<(), String> {
+fn make(plan: &ClusterPlan, segment_leaves: &str) -> Result<(), String> {
     let io = |error: std::io::Error| error.to_string();
     let operator = OperatorKey::generate().map_err(|error| error.to_string())?;
     secret_file::write(&plan.operator_key(), operator.to_pem().as_bytes()).map_err(io)?;

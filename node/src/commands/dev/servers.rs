@@ -10,8 +10,8 @@ use tokio::time::Instant;
 use super::plan::PlannedNode;
 
 /// How long a node may take to generate its HSM keys and start responding.
-pub(super) const START: Duration = Duration::from_mins(2);
-pub(super) const STOP: Duration = Duration::from_secs(10);
+pub(super) const START_TIMEOUT: Duration = Duration::from_mins(2);
+pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The cluster's server processes, which are killed on drop.
 pub(super) struct Servers(pub(super) Vec<Child>);
@@ -32,7 +32,7 @@ pub(super) fn start(node: &PlannedNode) -> Result<Child, String> {
 
 /// Starts a server in its own process group, so that it outlives this command and does not receive
 /// its Ctrl-C.
-pub(super) fn start_alone(name: &str, config: &Path, log: &Path) -> Result<Child, String> {
+pub(super) fn start_detached(name: &str, config: &Path, log: &Path) -> Result<Child, String> {
     spawn(server(config, log)?.process_group(0), name)
 }
 
@@ -54,7 +54,7 @@ fn spawn(server: &mut Command, name: &str) -> Result<Child, String> {
     server.spawn().map_err(|error| format!("cannot start {name}: {error}"))
 }
 
-pub(super) async fn died(servers: &mut Servers) {
+pub(super) async fn wait_for_any_exit(servers: &mut Servers) {
     loop {
         for child in &mut servers.0 {
             if matches!(child.try_wait(), Ok(Some(_)) | Err(_)) {
@@ -73,7 +73,7 @@ pub(super) async fn stop(mut servers: Servers) {
             terminate(child.id());
         }
     }
-    let deadline = Instant::now() + STOP;
+    let deadline = Instant::now() + STOP_TIMEOUT;
     while Instant::now() < deadline
         && servers.0.iter_mut().any(|child| matches!(child.try_wait(), Ok(None)))
     {

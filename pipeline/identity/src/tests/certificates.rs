@@ -9,7 +9,9 @@ use rcgen::{
 };
 
 use crate::der::{self, BIT_STRING, INTEGER, SEQUENCE};
-use crate::{Identity, Refused, Unfit, certificate_twin, check_root, verify_chain};
+use crate::{
+    CredentialError, Identity, IssuerConfigError, check_root, malleated_certificate, verify_chain,
+};
 
 const ID: &str = "spiffe://prod.example/ns/pay/sa/api";
 const P256: &SignatureAlgorithm = &rcgen::PKCS_ECDSA_P256_SHA256;
@@ -76,7 +78,7 @@ impl Authority {
     }
 }
 
-fn verify(chain: &[Vec<u8>], rules: &CertificateRules) -> Result<Identity, Refused> {
+fn verify(chain: &[Vec<u8>], rules: &CertificateRules) -> Result<Identity, CredentialError> {
     let patterns = [("*/ns/pay/*", "pay"), ("*,O=Acme", "acme")];
     let patterns = GroupPatterns::from(patterns.map(|(from, to)| (from.into(), to.into())));
     verify_chain(chain, rules, &patterns, year(2030))
@@ -122,21 +124,21 @@ fn a_leaf_must_be_current_and_meant_for_a_client() {
     let rows: [(Change, _); 11] = [
         (|it| it.extended_key_usages.clear(), None),
         (|it| it.key_usages = vec![DigitalSignature, KeyEncipherment], None),
-        (|it| it.extended_key_usages = vec![ServerAuth], Some(Refused::Usage)),
-        (|it| it.key_usages = vec![KeyEncipherment], Some(Refused::Usage)),
-        (|it| it.key_usages = vec![DigitalSignature, KeyCertSign], Some(Refused::Usage)),
-        (|it| it.key_usages = vec![DigitalSignature, CrlSign], Some(Refused::Usage)),
-        (|it| it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained), Some(Refused::Usage)),
-        (|it| it.not_after = date_time_ymd(2029, 1, 1), Some(Refused::Expired)),
-        (|it| it.not_after = date_time_ymd(2030, 1, 1), Some(Refused::Expired)),
-        (|it| it.not_before = date_time_ymd(2031, 1, 1), Some(Refused::Early)),
+        (|it| it.extended_key_usages = vec![ServerAuth], Some(CredentialError::Usage)),
+        (|it| it.key_usages = vec![KeyEncipherment], Some(CredentialError::Usage)),
+        (|it| it.key_usages = vec![DigitalSignature, KeyCertSign], Some(CredentialError::Usage)),
+        (|it| it.key_usages = vec![DigitalSignature, CrlSign], Some(CredentialError::Usage)),
+        (|it| it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained), Some(CredentialError::Usage)),
+        (|it| it.not_after = date_time_ymd(2029, 1, 1), Some(CredentialError::Expired)),
+        (|it| it.not_after = date_time_ymd(2030, 1, 1), Some(CredentialError::Expired)),
+        (|it| it.not_before = date_time_ymd(2031, 1, 1), Some(CredentialError::NotYetValid)),
         (
             |it| {
                 it.custom_extensions
                     .push(CustomExtension::from_oid_content(&[1, 2, 3], vec![5, 0]));
                 it.custom_extensions[0].set_criticality(true);
             },
-            Some(Refused::CriticalExtension),
+            Some(CredentialError::CriticalExtension),
         ),
     ];
     for (row, (change, refused)) in rows.into_iter().enumerate() {
@@ -155,13 +157,13 @@ fn each_authority_on_the_path_must_be_allowed_to_sign() {
     let expired: Change = |it| it.not_after = date_time_ymd(2029, 1, 1);
     let rows: [(Change, Change, _); 8] = [
         (AS_IS, last, None),
-        (last, AS_IS, Some(Refused::Chain)),
-        (AS_IS, |it| it.is_ca = IsCa::ExplicitNoCa, Some(Refused::Chain)),
-        (AS_IS, |it| it.key_usages = vec![DigitalSignature], Some(Refused::Chain)),
-        (AS_IS, elsewhere, Some(Refused::NameConstraint)),
-        (elsewhere, AS_IS, Some(Refused::NameConstraint)),
-        (AS_IS, expired, Some(Refused::Expired)),
-        (expired, AS_IS, Some(Refused::Chain)),
+        (last, AS_IS, Some(CredentialError::Chain)),
+        (AS_IS, |it| it.is_ca = IsCa::ExplicitNoCa, Some(CredentialError::Chain)),
+        (AS_IS, |it| it.key_usages = vec![DigitalSignature], Some(CredentialError::Chain)),
+        (AS_IS, elsewhere, Some(CredentialError::NameConstraint)),
+        (elsewhere, AS_IS, Some(CredentialError::NameConstraint)),
+        (AS_IS, expired, Some(CredentialError::Expired)),
+        (expired, AS_IS, Some(CredentialError::Chain)),
     ];
     for (row, (first, second, refused)) in rows.into_iter().enumerate() {
         let root = Authority::root(P256, first);
@@ -172,7 +174,7 @@ fn each_authority_on_the_path_must_be_allowed_to_sign() {
 }
 
 #[test]
-fn a_second_authority_with_the_same_names_is_a_stranger() {
+fn another_ca_with_the_same_name_is_untrusted() {
     let (ours, other) = (Authority::root(P256, AS_IS), Authority::root(P256, AS_IS));
     let middle = ours.below("middle", AS_IS);
     for chain in [
@@ -182,9 +184,9 @@ fn a_second_authority_with_the_same_names_is_a_stranger() {
         vec![other.below("middle", AS_IS).leaf(AS_IS), middle.der.clone()],
         vec![middle.leaf(AS_IS)],
     ] {
-        assert_eq!(verify(&chain, &ours.rules()), Err(Refused::Chain));
+        assert_eq!(verify(&chain, &ours.rules()), Err(CredentialError::Chain));
     }
-    assert_eq!(verify(std::slice::from_ref(&ours.der), &ours.rules()), Err(Refused::Usage));
+    assert_eq!(verify(std::slice::from_ref(&ours.der), &ours.rules()), Err(CredentialError::Usage));
 }
 
 #[test]
@@ -196,9 +198,9 @@ fn a_chain_is_bounded() {
         assert!(verify(&chain, &root.rules()).is_ok());
     }
     for chain in [vec![], vec![leaf.clone(); 5], filled(16_385)] {
-        assert_eq!(verify(&chain, &root.rules()), Err(Refused::ChainSize));
+        assert_eq!(verify(&chain, &root.rules()), Err(CredentialError::ChainSize));
     }
-    assert_eq!(verify(&[vec![]], &root.rules()), Err(Refused::Malformed));
+    assert_eq!(verify(&[vec![]], &root.rules()), Err(CredentialError::Malformed));
 }
 
 #[test]
@@ -224,13 +226,13 @@ fn the_subject_is_the_only_name_of_its_kind() {
     ] {
         let leaf = root.leaf(|it| it.subject_alt_names.clone_from(&names));
         let found = verify(&[leaf], &CertificateRules { subject_from, ..root.rules() });
-        let expected = expected.map(str::to_owned).ok_or(Refused::Subject);
+        let expected = expected.map(str::to_owned).ok_or(CredentialError::Subject);
         assert_eq!(found.map(|it| it.subject), expected, "{names:?}");
     }
     let second = DnType::CustomDnType(vec![2, 5, 4, 3]);
     let twice = root.leaf(|it| it.distinguished_name.push(second, "admin"));
     let rules = CertificateRules { subject_from: CommonName, ..root.rules() };
-    assert_eq!(verify(&[twice], &rules), Err(Refused::Subject));
+    assert_eq!(verify(&[twice], &rules), Err(CredentialError::Subject));
 }
 
 #[test]
@@ -239,7 +241,7 @@ fn an_svid_names_a_workload_of_its_trust_domain() {
     let rules = CertificateRules { trust_domain: Some("prod.example".into()), ..root.rules() };
     let subject = |names| verify(&[root.leaf(|it| it.subject_alt_names = names)], &rules);
     assert_eq!(subject(vec![dns("a.example"), uri(ID)]).unwrap().subject, ID);
-    assert_eq!(subject(vec![uri(ID), uri("urn:b")]), Err(Refused::Subject));
+    assert_eq!(subject(vec![uri(ID), uri("urn:b")]), Err(CredentialError::Subject));
     for id in [
         "https://prod.example/a",
         "spiffe://test.example/a",
@@ -253,7 +255,7 @@ fn an_svid_names_a_workload_of_its_trust_domain() {
         "spiffe://prod.example/%61",
         "spiffe://prod.example/a?b",
     ] {
-        assert_eq!(subject(vec![uri(id)]), Err(Refused::Subject), "{id}");
+        assert_eq!(subject(vec![uri(id)]), Err(CredentialError::Subject), "{id}");
     }
 }
 
@@ -287,17 +289,20 @@ fn a_root_is_an_authority() {
     for (der, expected) in [
         (root.der.clone(), Ok(())),
         (root.below("middle", |it| it.key_usages = vec![KeyCertSign]).der, Ok(())),
-        (root.below("middle", |it| it.key_usages = vec![CrlSign]).der, Err(Unfit::NoAuthority)),
-        (root.leaf(AS_IS), Err(Unfit::NoAuthority)),
-        ([&root.der[..], &[0]].concat(), Err(Unfit::NoCertificate)),
-        (vec![], Err(Unfit::NoCertificate)),
+        (
+            root.below("middle", |it| it.key_usages = vec![CrlSign]).der,
+            Err(IssuerConfigError::NotCa),
+        ),
+        (root.leaf(AS_IS), Err(IssuerConfigError::NotCa)),
+        ([&root.der[..], &[0]].concat(), Err(IssuerConfigError::InvalidCertificate)),
+        (vec![], Err(IssuerConfigError::InvalidCertificate)),
     ] {
         assert_eq!(check_root(&der), expected);
     }
 }
 
 #[test]
-fn the_twin_of_a_certificate_verifies_and_leads_back() {
+fn malleated_certificate_verifies_and_round_trips() {
     for algorithm in [
         P256,
         &rcgen::PKCS_ECDSA_P384_SHA384,
@@ -307,16 +312,16 @@ fn the_twin_of_a_certificate_verifies_and_leads_back() {
         let root = Authority::root(algorithm, AS_IS);
         for _ in 0..30 {
             let leaf = root.leaf(AS_IS);
-            let twin = certificate_twin(&leaf).unwrap();
+            let twin = malleated_certificate(&leaf).unwrap();
             assert_ne!(twin, leaf);
-            assert_eq!(certificate_twin(&twin), Some(leaf));
+            assert_eq!(malleated_certificate(&twin), Some(leaf));
             assert_eq!(verify(&[twin], &root.rules()).unwrap().subject, ID);
         }
     }
     for algorithm in [&rcgen::PKCS_ED25519, &rcgen::PKCS_RSA_SHA256] {
         let root = Authority::root(algorithm, AS_IS);
         let leaf = root.leaf(AS_IS);
-        assert_eq!(certificate_twin(&leaf), None);
+        assert_eq!(malleated_certificate(&leaf), None);
         assert_eq!(verify(&[leaf], &root.rules()).unwrap().subject, ID);
     }
 }

@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 
 use super::signer::{NOW, SECONDS, Signer, rules, verify};
 use crate::subject::matches;
-use crate::{Identity, Refused};
+use crate::{CredentialError, Identity};
 
-fn read(claims: &Value, rules: &JwtRules, now: Time) -> Result<Identity, Refused> {
+fn read(claims: &Value, rules: &JwtRules, now: Time) -> Result<Identity, CredentialError> {
     let signer = Signer::new(JwtAlgorithm::EdDsa);
     verify(signer.jwt(&json!({}), claims), rules, &[signer.key()], now).map(|(it, _)| it)
 }
@@ -16,10 +16,10 @@ fn names(count: usize, bytes: usize) -> Vec<String> {
 }
 
 #[test]
-fn each_claim_is_held_to_its_rule() {
-    use Refused::{
-        Audience, Claim, Early, Expired, Groups, GroupsOverage, Issuer, Subject, TooManyGroups,
-        TooOld,
+fn each_claim_is_validated() {
+    use CredentialError::{
+        Audience, Claim, Expired, Groups, GroupsOverage, Issuer, NotYetValid, Subject,
+        TooManyGroups, TooOld,
     };
     for (claims, refused) in [
         (json!({"iss": "https://id.example/"}), Some(Issuer)),
@@ -36,8 +36,8 @@ fn each_claim_is_held_to_its_rule() {
         (json!({"iat": SECONDS - 99, "exp": SECONDS - 29}), None),
         (json!({"iat": SECONDS - 99, "exp": SECONDS - 30}), Some(Expired)),
         (json!({"iat": SECONDS + 30, "nbf": SECONDS + 30}), None),
-        (json!({"iat": SECONDS + 31, "nbf": 0}), Some(Early)),
-        (json!({"nbf": SECONDS + 31}), Some(Early)),
+        (json!({"iat": SECONDS + 31, "nbf": 0}), Some(NotYetValid)),
+        (json!({"nbf": SECONDS + 31}), Some(NotYetValid)),
         (json!({"exp": SECONDS + 3_630}), None),
         (json!({"iat": SECONDS - 3_630, "exp": SECONDS + 86_400}), None),
         (json!({"iat": SECONDS - 3_631, "exp": SECONDS + 86_400}), Some(TooOld)),
@@ -104,13 +104,13 @@ fn groups_come_from_the_claim_and_from_patterns() {
 }
 
 #[test]
-fn an_address_that_is_not_verified_is_no_subject() {
+fn unverified_email_is_rejected_as_subject() {
     for (name, verified, expected) in [
         ("email", json!(true), Ok("a@x.example")),
         ("email", json!("true"), Ok("a@x.example")),
         ("email", json!(null), Ok("a@x.example")),
-        ("email", json!(false), Err(Refused::UnverifiedEmail)),
-        ("/email", json!("false"), Err(Refused::UnverifiedEmail)),
+        ("email", json!(false), Err(CredentialError::UnverifiedEmail)),
+        ("/email", json!("false"), Err(CredentialError::UnverifiedEmail)),
         ("sub", json!(false), Ok("alice")),
     ] {
         let rules = JwtRules { subject_claim: name.into(), ..rules() };
@@ -133,7 +133,7 @@ fn only_listed_values_mean_a_second_factor() {
 }
 
 #[test]
-fn a_star_stands_for_any_text() {
+fn wildcard_matches_any_text() {
     for (pattern, text, expected) in [
         ("a", "a", true),
         ("a", "ab", false),

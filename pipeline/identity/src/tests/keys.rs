@@ -5,7 +5,7 @@ use model_types::issuer::JwtKey;
 use serde_json::{Value, json};
 
 use super::signer::{Signer, all, encode, with};
-use crate::{Unfit, fingerprint, jwks_uri, read_key, read_keys, write_key};
+use crate::{IssuerConfigError, fingerprint, jwks_uri, read_key, read_keys, write_key};
 
 #[test]
 fn a_key_is_written_as_it_was_read() {
@@ -18,38 +18,42 @@ fn a_key_is_written_as_it_was_read() {
 }
 
 #[test]
-fn a_pasted_key_is_told_what_is_wrong() {
+fn invalid_jwks_get_specific_errors() {
     let modulus = |first: u8, rest| encode([vec![first], vec![0xff; rest]].concat());
     for (algorithm, changes, unfit) in [
-        (Rs256, json!({"kty": null}), Some(Unfit::NoJwk)),
-        (Rs256, json!({"kty": "oct", "k": "AA"}), Some(Unfit::Symmetric)),
-        (Rs256, json!({"p": "AA"}), Some(Unfit::Private("p"))),
-        (EdDsa, json!({"d": "AA"}), Some(Unfit::Private("d"))),
-        (Rs256, json!({"use": "enc"}), Some(Unfit::NotForSigning)),
-        (Rs256, json!({"key_ops": ["encrypt"]}), Some(Unfit::NotForSigning)),
+        (Rs256, json!({"kty": null}), Some(IssuerConfigError::InvalidJwk)),
+        (Rs256, json!({"kty": "oct", "k": "AA"}), Some(IssuerConfigError::Symmetric)),
+        (Rs256, json!({"p": "AA"}), Some(IssuerConfigError::Private("p"))),
+        (EdDsa, json!({"d": "AA"}), Some(IssuerConfigError::Private("d"))),
+        (Rs256, json!({"use": "enc"}), Some(IssuerConfigError::NotForSigning)),
+        (Rs256, json!({"key_ops": ["encrypt"]}), Some(IssuerConfigError::NotForSigning)),
         (Rs256, json!({"use": null, "key_ops": ["verify"], "x5c": ["AA"]}), None),
-        (Rs256, json!({"alg": "HS256"}), Some(Unfit::Algorithm)),
-        (Es256, json!({"alg": "ES384"}), Some(Unfit::Algorithm)),
-        (Es256, json!({"crv": "secp256k1"}), Some(Unfit::KeyType)),
-        (EdDsa, json!({"crv": "X25519"}), Some(Unfit::KeyType)),
-        (EdDsa, json!({"kid": "a\nb"}), Some(Unfit::Kid { max: 255 })),
-        (EdDsa, json!({"kid": "a".repeat(256)}), Some(Unfit::Kid { max: 255 })),
-        (EdDsa, json!({"x": "AA"}), Some(Unfit::Length { member: "x", expected: 32, got: 1 })),
-        (Es256, json!({"y": null}), Some(Unfit::Member("y"))),
-        (Es256, json!({"y": encode([1; 32])}), Some(Unfit::Point)),
-        (Rs256, json!({"n": "+/"}), Some(Unfit::Member("n"))),
-        (Rs256, json!({"n": modulus(0x7f, 255)}), Some(Unfit::RsaBits(2047))),
+        (Rs256, json!({"alg": "HS256"}), Some(IssuerConfigError::Algorithm)),
+        (Es256, json!({"alg": "ES384"}), Some(IssuerConfigError::Algorithm)),
+        (Es256, json!({"crv": "secp256k1"}), Some(IssuerConfigError::KeyType)),
+        (EdDsa, json!({"crv": "X25519"}), Some(IssuerConfigError::KeyType)),
+        (EdDsa, json!({"kid": "a\nb"}), Some(IssuerConfigError::Kid { max: 255 })),
+        (EdDsa, json!({"kid": "a".repeat(256)}), Some(IssuerConfigError::Kid { max: 255 })),
+        (
+            EdDsa,
+            json!({"x": "AA"}),
+            Some(IssuerConfigError::Length { member: "x", expected: 32, got: 1 }),
+        ),
+        (Es256, json!({"y": null}), Some(IssuerConfigError::Member("y"))),
+        (Es256, json!({"y": encode([1; 32])}), Some(IssuerConfigError::Point)),
+        (Rs256, json!({"n": "+/"}), Some(IssuerConfigError::Member("n"))),
+        (Rs256, json!({"n": modulus(0x7f, 255)}), Some(IssuerConfigError::RsaBits(2047))),
         (Rs256, json!({"n": modulus(0, 512)}), None),
-        (Rs256, json!({"n": modulus(1, 512)}), Some(Unfit::RsaBits(4097))),
-        (Rs256, json!({"n": encode([0xfe; 256])}), Some(Unfit::RsaNumbers)),
-        (Rs256, json!({"e": encode([1])}), Some(Unfit::RsaNumbers)),
-        (Rs256, json!({"e": encode([4])}), Some(Unfit::RsaNumbers)),
-        (Rs256, json!({"e": encode([1; 5])}), Some(Unfit::RsaNumbers)),
+        (Rs256, json!({"n": modulus(1, 512)}), Some(IssuerConfigError::RsaBits(4097))),
+        (Rs256, json!({"n": encode([0xfe; 256])}), Some(IssuerConfigError::RsaNumbers)),
+        (Rs256, json!({"e": encode([1])}), Some(IssuerConfigError::RsaNumbers)),
+        (Rs256, json!({"e": encode([4])}), Some(IssuerConfigError::RsaNumbers)),
+        (Rs256, json!({"e": encode([1; 5])}), Some(IssuerConfigError::RsaNumbers)),
     ] {
         let jwk = with(Signer::new(algorithm).jwk(), &changes);
         assert_eq!(read_key(&jwk, &all()).err(), unfit, "{changes}");
     }
-    assert_eq!(read_key(&json!("text"), &all()), Err(Unfit::NoJwk));
+    assert_eq!(read_key(&json!("text"), &all()), Err(IssuerConfigError::InvalidJwk));
 }
 
 #[test]
@@ -58,8 +62,8 @@ fn a_key_without_alg_gets_the_first_that_is_allowed() {
         (Ps256, None, all(), Ok(Rs256)),
         (Rs256, None, [Ps256, Rs512].into(), Ok(Rs512)),
         (Es384, None, all(), Ok(Es384)),
-        (Es384, None, [Es256].into(), Err(Unfit::NotAllowed)),
-        (Rs256, Some("RS256"), [Ps256].into(), Err(Unfit::NotAllowed)),
+        (Es384, None, [Es256].into(), Err(IssuerConfigError::NotAllowed)),
+        (Rs256, Some("RS256"), [Ps256].into(), Err(IssuerConfigError::NotAllowed)),
     ] {
         let jwk = with(Signer::new(made).jwk(), &json!({"alg": alg}));
         assert_eq!(read_key(&jwk, &allowed).map(|key| key.algorithm), expected, "{allowed:?}");
@@ -77,10 +81,14 @@ fn a_fetched_set_yields_its_usable_keys_in_order() {
     let mut expected: Vec<_> = good[..16].iter().map(|it| read_key(it, &all()).unwrap()).collect();
     expected.sort();
     assert_eq!(read(&mixed), Ok(expected));
-    assert_eq!(read(&good), Err(Unfit::TooManyKeys(17)));
+    assert_eq!(read(&good), Err(IssuerConfigError::TooManyKeys(17)));
     assert_eq!(read(&[]), Ok(vec![]));
     for text in ["", "<html>", "{}", "[]", r#"{"keys":{}}"#, r#"{"keys":[],"keys":[]}"#] {
-        assert_eq!(read_keys(text.as_bytes(), &all()), Err(Unfit::NoJwks), "{text}");
+        assert_eq!(
+            read_keys(text.as_bytes(), &all()),
+            Err(IssuerConfigError::InvalidJwks),
+            "{text}"
+        );
     }
 }
 
@@ -104,10 +112,10 @@ fn a_discovery_document_must_name_its_issuer() {
     let (issuer, keys) = ("https://id.example", "https://id.example/keys");
     for (changes, expected) in [
         (json!({}), Ok(keys.to_owned())),
-        (json!({"issuer": "https://id.example/"}), Err(Unfit::OtherIssuer)),
-        (json!({"issuer": null}), Err(Unfit::NoDiscovery)),
-        (json!({"jwks_uri": null}), Err(Unfit::NoDiscovery)),
-        (json!({"jwks_uri": "https://id.example/\r\n"}), Err(Unfit::NoDiscovery)),
+        (json!({"issuer": "https://id.example/"}), Err(IssuerConfigError::IssuerMismatch)),
+        (json!({"issuer": null}), Err(IssuerConfigError::InvalidDiscovery)),
+        (json!({"jwks_uri": null}), Err(IssuerConfigError::InvalidDiscovery)),
+        (json!({"jwks_uri": "https://id.example/\r\n"}), Err(IssuerConfigError::InvalidDiscovery)),
     ] {
         let document = with(json!({"issuer": issuer, "jwks_uri": keys}), &changes).to_string();
         assert_eq!(jwks_uri(document.as_bytes(), issuer), expected, "{changes}");

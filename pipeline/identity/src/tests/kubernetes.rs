@@ -2,16 +2,16 @@ use model_types::Time;
 use serde_json::{Value, json};
 
 use super::signer::{NOW, rules, with};
-use crate::{Identity, Refused, review_request, reviewed, service_account};
+use crate::{CredentialError, Identity, parse_review_response, review_request, service_account};
 
 const ACCOUNT: &str = "system:serviceaccount:pay:api";
 
-fn review(changes: &Value) -> Result<Identity, Refused> {
+fn review(changes: &Value) -> Result<Identity, CredentialError> {
     let user = json!({"username": ACCOUNT, "groups": ["system:authenticated"]});
     let status = json!({"authenticated": true, "audiences": ["kms"], "user": user});
     let answer = json!({"spec": {"audiences": ["kms"]}, "status": with(status, changes)});
     let patterns = [("*:api".into(), "servers".into())].into();
-    reviewed(answer.to_string().as_bytes(), &rules().audiences, &patterns, NOW)
+    parse_review_response(answer.to_string().as_bytes(), &rules().audiences, &patterns, NOW)
 }
 
 #[test]
@@ -25,7 +25,7 @@ fn a_review_names_our_audiences() {
 }
 
 #[test]
-fn a_reviewed_account_is_believed_for_ten_minutes() {
+fn token_review_is_valid_for_ten_minutes() {
     let until = Time(NOW.0 + 600_000);
     let expected = Identity {
         subject: ACCOUNT.into(),
@@ -43,18 +43,18 @@ fn a_reviewed_account_is_believed_for_ten_minutes() {
 fn a_review_must_vouch_for_a_service_account_and_our_audience() {
     let named = |name: &str| json!({"user": {"username": name}});
     for (changes, refused) in [
-        (json!({"authenticated": false}), Refused::Review),
-        (json!({"authenticated": "true"}), Refused::Review),
-        (json!({"authenticated": null}), Refused::Review),
-        (json!({"audiences": null}), Refused::Audience),
-        (json!({"audiences": ["https://kubernetes.default.svc"]}), Refused::Audience),
-        (json!({"user": null}), Refused::Subject),
-        (named("system:node:a:b"), Refused::Subject),
-        (named("system:serviceaccount:pay"), Refused::Subject),
-        (named("system:serviceaccount::api"), Refused::Subject),
-        (named("system:serviceaccount:pay:"), Refused::Subject),
-        (named("system:serviceaccount:pay:api:x"), Refused::Subject),
-        (named("system:serviceaccount:pay:a\nb"), Refused::Subject),
+        (json!({"authenticated": false}), CredentialError::Review),
+        (json!({"authenticated": "true"}), CredentialError::Review),
+        (json!({"authenticated": null}), CredentialError::Review),
+        (json!({"audiences": null}), CredentialError::Audience),
+        (json!({"audiences": ["https://kubernetes.default.svc"]}), CredentialError::Audience),
+        (json!({"user": null}), CredentialError::Subject),
+        (named("system:node:a:b"), CredentialError::Subject),
+        (named("system:serviceaccount:pay"), CredentialError::Subject),
+        (named("system:serviceaccount::api"), CredentialError::Subject),
+        (named("system:serviceaccount:pay:"), CredentialError::Subject),
+        (named("system:serviceaccount:pay:api:x"), CredentialError::Subject),
+        (named("system:serviceaccount:pay:a\nb"), CredentialError::Subject),
     ] {
         assert_eq!(review(&changes), Err(refused), "{changes}");
     }
@@ -64,5 +64,8 @@ fn a_review_must_vouch_for_a_service_account_and_our_audience() {
 fn the_group_of_the_namespace_counts_towards_the_limit() {
     let groups = (0..64).map(|number| format!("{number:02}")).collect();
     let full = Identity { groups, ..review(&json!({})).unwrap() };
-    assert_eq!(service_account(full), Err(Refused::TooManyGroups { count: 65, bytes: 134 }));
+    assert_eq!(
+        service_account(full),
+        Err(CredentialError::TooManyGroups { count: 65, bytes: 134 })
+    );
 }

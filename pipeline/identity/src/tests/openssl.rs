@@ -8,7 +8,7 @@ use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 
 use crate::name_constraints::MaskedCertificate;
-use crate::{Refused, der, verify_chain};
+use crate::{CredentialError, der, verify_chain};
 
 const ISSUE: &str = r#"
     issue() {
@@ -36,7 +36,7 @@ fn issue(extensions: [&str; 3]) -> (Vec<Vec<u8>>, bool) {
     (chain, output.status.success())
 }
 
-fn rejection(chain: &[Vec<u8>]) -> Option<Refused> {
+fn rejection(chain: &[Vec<u8>]) -> Option<CredentialError> {
     let (root, presented) = chain.split_last().unwrap();
     let rules = CertificateRules {
         roots: vec![root.clone()],
@@ -79,7 +79,7 @@ fn uri_and_email_constraints_agree_with_openssl() {
             assert_eq!(openssl_accepts, is_valid, "{extensions:?}");
             assert_eq!(
                 rejection(&chain),
-                (!is_valid).then_some(Refused::NameConstraint),
+                (!is_valid).then_some(CredentialError::NameConstraint),
                 "{extensions:?}"
             );
         }
@@ -104,7 +104,7 @@ fn a_client_cannot_remove_a_constraint_by_masking_it() {
 #[test]
 fn unsupported_features_are_named() {
     let (mut chain, _) = issue(["", "inhibitAnyPolicy=critical,0", "extendedKeyUsage=clientAuth"]);
-    assert_eq!(rejection(&chain), Some(Refused::CriticalExtension));
+    assert_eq!(rejection(&chain), Some(CredentialError::CriticalExtension));
 
     // Build an X.509 v1 certificate by removing the version field, because OpenSSL 3.2 and later no
     // longer issue them by default.
@@ -112,5 +112,5 @@ fn unsupported_features_are_named() {
         der::read(der::SEQUENCE, der::read_last(der::SEQUENCE, &chain[0]).unwrap()).unwrap();
     let signed = der::write(der::SEQUENCE, der::read(0xa0, signed).unwrap().1).unwrap();
     chain[0] = der::write(der::SEQUENCE, &[&signed, rest].concat()).unwrap();
-    assert_eq!(rejection(&chain), Some(Refused::Version1));
+    assert_eq!(rejection(&chain), Some(CredentialError::Version1));
 }

@@ -10,9 +10,9 @@ use proptest::test_runner::{Config, RngSeed, TestRunner};
 use serde_json::json;
 
 use super::signer::{NOW, Signer, encode, good_claims, rules, verify};
-use crate::{Jwt, Refused, is_jwt};
+use crate::{CredentialError, Jwt, is_jwt};
 
-fn signer_of(text: impl AsRef<[u8]>, keys: &[JwtKey]) -> Result<usize, Refused> {
+fn signer_of(text: impl AsRef<[u8]>, keys: &[JwtKey]) -> Result<usize, CredentialError> {
     verify(text, &rules(), keys, NOW).map(|(_, index)| index)
 }
 
@@ -25,7 +25,7 @@ fn each_algorithm_verifies_with_its_own_key_only() {
         let own = others.remove(index);
         assert!(is_jwt(text.as_bytes()));
         assert_eq!(signer_of(&text, &keys), Ok(index), "{}", own.algorithm);
-        assert_eq!(signer_of(&text, &others), Err(Refused::Algorithm), "{}", own.algorithm);
+        assert_eq!(signer_of(&text, &others), Err(CredentialError::Algorithm), "{}", own.algorithm);
     }
 }
 
@@ -33,19 +33,19 @@ fn each_algorithm_verifies_with_its_own_key_only() {
 fn a_bad_header_is_refused_before_any_key_is_looked_up() {
     let signer = Signer::new(EdDsa);
     for (header, refused) in [
-        (json!({"alg": "none"}), Some(Refused::Algorithm)),
-        (json!({"alg": "HS256"}), Some(Refused::Algorithm)),
-        (json!({"alg": "eddsa"}), Some(Refused::Algorithm)),
-        (json!({"alg": null}), Some(Refused::Algorithm)),
-        (json!({"jku": "https://id.example/keys"}), Some(Refused::Header("jku"))),
-        (json!({"x5u": "https://id.example/chain"}), Some(Refused::Header("x5u"))),
-        (json!({"jwk": signer.jwk()}), Some(Refused::Header("jwk"))),
-        (json!({"crit": []}), Some(Refused::Header("crit"))),
-        (json!({"b64": true}), Some(Refused::Header("b64"))),
-        (json!({"cty": "JWT"}), Some(Refused::Header("cty"))),
-        (json!({"cty": "Application/jwt"}), Some(Refused::Header("cty"))),
-        (json!({"typ": "logout+jwt"}), Some(Refused::Header("typ"))),
-        (json!({"kid": 7}), Some(Refused::Malformed)),
+        (json!({"alg": "none"}), Some(CredentialError::Algorithm)),
+        (json!({"alg": "HS256"}), Some(CredentialError::Algorithm)),
+        (json!({"alg": "eddsa"}), Some(CredentialError::Algorithm)),
+        (json!({"alg": null}), Some(CredentialError::Algorithm)),
+        (json!({"jku": "https://id.example/keys"}), Some(CredentialError::Header("jku"))),
+        (json!({"x5u": "https://id.example/chain"}), Some(CredentialError::Header("x5u"))),
+        (json!({"jwk": signer.jwk()}), Some(CredentialError::Header("jwk"))),
+        (json!({"crit": []}), Some(CredentialError::Header("crit"))),
+        (json!({"b64": true}), Some(CredentialError::Header("b64"))),
+        (json!({"cty": "JWT"}), Some(CredentialError::Header("cty"))),
+        (json!({"cty": "Application/jwt"}), Some(CredentialError::Header("cty"))),
+        (json!({"typ": "logout+jwt"}), Some(CredentialError::Header("typ"))),
+        (json!({"kid": 7}), Some(CredentialError::Malformed)),
         (json!({"typ": "at+jwt", "x5c": ["AA"], "x5t": "AA"}), None),
     ] {
         let text = signer.jwt(&header, &json!({}));
@@ -54,10 +54,12 @@ fn a_bad_header_is_refused_before_any_key_is_looked_up() {
 }
 
 #[test]
-fn a_public_key_is_no_secret_of_an_hmac() {
+fn public_key_is_never_used_as_hmac_secret() {
     let key = Signer::new(Rs256).key();
     let secret = hmac::Key::new(hmac::HMAC_SHA256, &key.public);
-    for (alg, refused) in [("HS256", Refused::Algorithm), ("RS256", Refused::Signature)] {
+    for (alg, refused) in
+        [("HS256", CredentialError::Algorithm), ("RS256", CredentialError::Signature)]
+    {
         let header = json!({"alg": alg, "kid": "k"}).to_string();
         let signed = format!("{}.{}", encode(header), encode(good_claims().to_string()));
         for tag in [encode(hmac::sign(&secret, signed.as_bytes())), String::new()] {
@@ -70,23 +72,23 @@ fn a_public_key_is_no_secret_of_an_hmac() {
 #[test]
 fn only_a_missing_key_asks_for_a_fetch() {
     let signer = Signer::new(Es256);
-    let (own, stranger, rsa) = (signer.key(), Signer::new(Es256).key(), Signer::new(Ps256).key());
+    let (own, unrelated, rsa) = (signer.key(), Signer::new(Es256).key(), Signer::new(Ps256).key());
     let renamed = JwtKey { kid: Some("old".into()), ..own.clone() };
     for (kid, keys, expected) in [
-        (Some("k"), vec![], Err(Refused::UnknownKey)),
-        (None, vec![], Err(Refused::UnknownKey)),
-        (Some("k"), vec![renamed.clone()], Err(Refused::UnknownKey)),
-        (Some("k"), vec![renamed.clone(), stranger.clone()], Err(Refused::Signature)),
-        (Some("k"), vec![stranger.clone(), own.clone()], Ok(1)),
-        (None, vec![rsa.clone(), stranger.clone(), renamed], Ok(2)),
-        (None, vec![stranger], Err(Refused::Signature)),
-        (None, vec![rsa], Err(Refused::Algorithm)),
+        (Some("k"), vec![], Err(CredentialError::UnknownKey)),
+        (None, vec![], Err(CredentialError::UnknownKey)),
+        (Some("k"), vec![renamed.clone()], Err(CredentialError::UnknownKey)),
+        (Some("k"), vec![renamed.clone(), unrelated.clone()], Err(CredentialError::Signature)),
+        (Some("k"), vec![unrelated.clone(), own.clone()], Ok(1)),
+        (None, vec![rsa.clone(), unrelated.clone(), renamed], Ok(2)),
+        (None, vec![unrelated], Err(CredentialError::Signature)),
+        (None, vec![rsa], Err(CredentialError::Algorithm)),
     ] {
         let text = signer.jwt(&json!({"kid": kid}), &json!({}));
         assert_eq!(signer_of(text, &keys), expected, "{kid:?} {keys:?}");
     }
     let narrowed = JwtRules { algorithms: [Rs256].into(), ..rules() };
-    assert_eq!(verify(signer.good(), &narrowed, &[own], NOW), Err(Refused::Algorithm));
+    assert_eq!(verify(signer.good(), &narrowed, &[own], NOW), Err(CredentialError::Algorithm));
 }
 
 #[test]
@@ -107,23 +109,26 @@ fn json_that_could_be_read_in_two_ways_is_refused() {
         let text = signer.sign(header, &claims);
         assert_eq!(
             Jwt::parse(text.as_bytes()).err(),
-            Some(Refused::Malformed),
+            Some(CredentialError::Malformed),
             "{header} {claims}"
         );
     }
 }
 
 #[test]
-fn a_jwt_has_a_longest_length() {
+fn oversized_jwt_is_rejected() {
     let signer = Signer::new(EdDsa);
     let texts = (12_044..12_144).map(|n| signer.jwt(&json!({}), &json!({"a": "a".repeat(n)})));
     let (short, long): (Vec<_>, Vec<_>) = texts.partition(|text| text.len() <= JWT_MAX);
     assert!(Jwt::parse(short.last().unwrap().as_bytes()).is_ok());
-    assert_eq!(Jwt::parse(long[0].as_bytes()).err(), Some(Refused::JwtTooLarge(long[0].len())));
+    assert_eq!(
+        Jwt::parse(long[0].as_bytes()).err(),
+        Some(CredentialError::JwtTooLarge(long[0].len()))
+    );
 }
 
 #[test]
-fn a_signature_has_no_second_spelling() {
+fn signature_encoding_is_canonical() {
     for algorithm in JwtAlgorithm::ALL {
         let signer = Signer::new(*algorithm);
         let (text, keys) = (signer.good(), [signer.key()]);
@@ -149,7 +154,7 @@ fn sum(first: &[u8], second: &[u8]) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn a_signature_of_rsa_or_ed25519_has_no_second_number() {
+fn rsa_and_ed25519_signatures_are_not_malleable() {
     type Rewrite = fn(&[u8], &JwtKey) -> Option<Vec<u8>>;
     let shortened: Rewrite = |signature, _| signature.strip_prefix(&[0]).map(<[u8]>::to_vec);
     let plus_modulus: Rewrite = |signature, key| sum(signature, &key.public);
@@ -174,13 +179,17 @@ fn a_signature_of_rsa_or_ed25519_has_no_second_number() {
             let signature = rewrite(&URL_SAFE_NO_PAD.decode(tail).unwrap(), &keys[0])?;
             Some(format!("{head}.{}", encode(signature)))
         });
-        assert_eq!(signer_of(other.unwrap(), &keys), Err(Refused::Signature), "{algorithm}");
+        assert_eq!(
+            signer_of(other.unwrap(), &keys),
+            Err(CredentialError::Signature),
+            "{algorithm}"
+        );
     }
 }
 
 #[test]
-fn the_twin_of_an_ecdsa_jwt_verifies_and_leads_back() {
-    let twin = |text: &[u8]| Jwt::parse(text).unwrap().twin();
+fn malleated_ecdsa_jwt_verifies_and_round_trips() {
+    let twin = |text: &[u8]| Jwt::parse(text).unwrap().malleated();
     for algorithm in [Es256, Es384] {
         let signer = Signer::new(algorithm);
         for _ in 0..50 {

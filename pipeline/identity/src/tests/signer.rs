@@ -12,7 +12,7 @@ use model_types::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRu
 use model_types::{Span, Time};
 use serde_json::{Value, json};
 
-use crate::{Identity, Jwt, Refused, der, read_key};
+use crate::{CredentialError, Identity, Jwt, der, read_key};
 
 pub(super) const SECONDS: u64 = 1_800_000_000;
 pub(super) const NOW: Time = Time(SECONDS * 1000);
@@ -135,7 +135,7 @@ pub(super) fn verify(
     rules: &JwtRules,
     keys: &[JwtKey],
     now: Time,
-) -> Result<(Identity, usize), Refused> {
+) -> Result<(Identity, usize), CredentialError> {
     let patterns = GroupPatterns::from([("b*".into(), "builders".into())]);
     Jwt::parse(text.as_ref())?.verify(rules, &JwtOptions::default(), keys, &patterns, now)
 }

@@ -4,13 +4,13 @@ use cedar_policy_core::ast::{BinaryOp, Expr, ExprKind, PrincipalOrResourceConstr
 use model_types::{Right, RightGroup};
 
 use super::expression::{elements, entity, evaluate, variable};
-use crate::attributes::Mentions;
+use crate::attributes::AttributeSet;
 use crate::entities::parts;
 use crate::groups::{ASSIGN_ROLE, EFFECT_GROUPS, is_in};
-use crate::head::Principals;
+use crate::head::PrincipalMatcher;
 use crate::policy::Policy;
 use crate::statement::{Effect, Statement};
-use crate::syntax::{Fault, start};
+use crate::syntax::{PolicyDiagnostic, start};
 
 /// Actions with the same effect that are already covered by one of the role action groups.
 const ROLE_GROUPS: [(&str, &[Right]); 2] = [
@@ -26,11 +26,12 @@ const SCHEDULED: [(Right, &str); 3] = [
     (Right::RotateKey, "rotation"),
 ];
 
-pub(super) fn check(policy: &Policy) -> Vec<Fault> {
+pub(super) fn check(policy: &Policy) -> Vec<PolicyDiagnostic> {
     let forbids = || policy.statements().iter().filter(|it| it.effect() == Effect::Forbid);
     let mut warnings = Vec::new();
     for statement in forbids() {
-        let mut warn = |message| warnings.push(Fault::new(start(statement.cedar.loc()), message));
+        let mut warn =
+            |message| warnings.push(PolicyDiagnostic::new(start(statement.cedar.loc()), message));
         // An action that the statement's conditions mention is assumed to be a deliberate
         // exception.
         let is_open = |right: Right| {
@@ -42,7 +43,7 @@ pub(super) fn check(policy: &Policy) -> Vec<Fault> {
             // Forbidding only `create_token` is reasonable, so warn only if the statement is
             // evidently about granting roles.
             let is_relevant = group != ASSIGN_ROLE
-                || statement.mentions().contains(Mentions::ROLES)
+                || statement.mentions().contains(AttributeSet::ROLES)
                 || covers(statement, Right::CreateBinding);
             let covered = list(members, |right| covers(statement, right));
             let open = list(members, is_open);
@@ -74,7 +75,8 @@ fn list(rights: &[Right], keep: impl Fn(Right) -> bool) -> String {
 fn covers(statement: &Statement, right: Right) -> bool {
     let is_excluded =
         |conditions| evaluate(conditions, &|it| test_action(it, right)) == Some(false);
-    statement.has(right) && !statement.cedar.non_scope_constraints().is_some_and(is_excluded)
+    statement.matches_action(right)
+        && !statement.cedar.non_scope_constraints().is_some_and(is_excluded)
 }
 
 fn test_action(expression: &Expr, right: Right) -> Option<bool> {
@@ -93,7 +95,7 @@ fn test_action(expression: &Expr, right: Right) -> Option<bool> {
 /// Whether `other` evidently applies whenever `statement` does, apart from the action.
 fn is_as_broad(other: &Statement, statement: &Statement) -> bool {
     let resources = other.cedar.resource_constraint();
-    [&Principals::Any, statement.principals()].contains(&other.principals())
+    [&PrincipalMatcher::Any, statement.principals()].contains(&other.principals())
         && (*resources.as_inner() == PrincipalOrResourceConstraint::Any
             || resources == statement.cedar.resource_constraint())
         && other.cedar.non_scope_constraints().is_none_or(|conditions| {

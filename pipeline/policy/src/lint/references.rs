@@ -2,12 +2,12 @@
 //! existence can be checked.
 
 use cedar_policy_core::ast::{EntityUID, Var};
-use model_types::{KeyId, KeyName, Level, Namespace};
+use model_types::{KeyId, KeyName, Namespace, ScopeLevel};
 
 use super::expression::{Term, attribute, compared, entity, string};
-use crate::caller::Kind;
-use crate::entities::{Type, parts};
-use crate::head::Principals;
+use crate::caller::PrincipalKind;
+use crate::entities::{EntityKind, parts};
+use crate::head::PrincipalMatcher;
 use crate::statement::{Effect, Statement};
 use crate::syntax::start;
 
@@ -23,11 +23,11 @@ pub struct Reference {
 #[derive(Debug, Eq, PartialEq)]
 pub enum Referent {
     /// A principal, by its Cedar id.
-    Principal(Kind, String),
+    Principal(PrincipalKind, String),
     Group {
         id: String,
         /// The principal type `T`, if the policy says `principal is T in Group::"..."`.
-        member_kind: Option<Kind>,
+        member_kind: Option<PrincipalKind>,
         /// Whether being in the group causes access to be denied.
         denies: bool,
     },
@@ -44,12 +44,13 @@ pub enum Referent {
 }
 
 pub(super) fn in_head(statement: &Statement) -> Vec<Reference> {
-    let kind = if let Principals::Group(kind, _) = statement.principals() { *kind } else { None };
+    let kind =
+        if let PrincipalMatcher::Group(kind, _) = statement.principals() { *kind } else { None };
     let (principal, resource) =
         (statement.cedar.principal_constraint(), statement.cedar.resource_constraint());
     let uids = [principal.as_inner().get_euid(), resource.as_inner().get_euid()];
     let references = uids.into_iter().flatten().filter_map(|uid| {
-        let referent = of_entity(uid, kind, statement.effect() == Effect::Forbid)?;
+        let referent = entity_referent(uid, kind, statement.effect() == Effect::Forbid)?;
         Some(Reference { offset: start(uid.loc().or(statement.cedar.loc())), referent })
     });
     references.collect()
@@ -64,19 +65,25 @@ pub(super) fn in_condition(&Term { expression, offset, denies }: &Term<'_>) -> V
             _ => None,
         }
     });
-    let literal = entity(expression).and_then(|uid| of_entity(uid, None, denies));
+    let literal = entity(expression).and_then(|uid| entity_referent(uid, None, denies));
     let mfa =
         (attribute(expression) == Some((Var::Context, "mfa"))).then_some(Referent::SecondFactor);
     values.chain(literal).chain(mfa).map(|referent| Reference { offset, referent }).collect()
 }
 
-fn of_entity(uid: &EntityUID, member_kind: Option<Kind>, denies: bool) -> Option<Referent> {
+fn entity_referent(
+    uid: &EntityUID,
+    member_kind: Option<PrincipalKind>,
+    denies: bool,
+) -> Option<Referent> {
     let (kind, id) = parts(uid);
     match kind? {
-        Type::Principal(kind) => Some(Referent::Principal(kind, id.into())),
-        Type::Group => Some(Referent::Group { id: id.into(), member_kind, denies }),
-        Type::Resource(Level::Namespace) => Namespace::new(id).ok().map(Referent::Namespace),
-        Type::Resource(Level::Key) => KeyId::parse(id).map(Referent::Key),
-        Type::Resource(Level::Cluster) | Type::Action => None,
+        EntityKind::Principal(kind) => Some(Referent::Principal(kind, id.into())),
+        EntityKind::Group => Some(Referent::Group { id: id.into(), member_kind, denies }),
+        EntityKind::Resource(ScopeLevel::Namespace) => {
+            Namespace::new(id).ok().map(Referent::Namespace)
+        }
+        EntityKind::Resource(ScopeLevel::Key) => KeyId::parse(id).map(Referent::Key),
+        EntityKind::Resource(ScopeLevel::Cluster) | EntityKind::Action => None,
     }
 }

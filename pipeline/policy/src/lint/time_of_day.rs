@@ -6,11 +6,11 @@ use cedar_policy_core::ast::{BinaryOp, Expr, ExprKind, Var};
 
 use super::expression::{argument_of, attribute, evaluate, string, terms};
 use crate::statement::Statement;
-use crate::syntax::Fault;
+use crate::syntax::PolicyDiagnostic;
 
 const DAY: Duration = Duration::from_hours(24);
 
-pub(super) fn check(statement: &Statement) -> Option<Fault> {
+pub(super) fn check(statement: &Statement) -> Option<PolicyDiagnostic> {
     let terms = terms(statement);
     // It is enough to test midnight, each bound, and one second after each bound: a non-empty time
     // window starts at one of them.
@@ -26,7 +26,7 @@ pub(super) fn check(statement: &Statement) -> Option<Fault> {
     })?;
     let message =
         "no time of day satisfies this; join the bounds of a window across midnight with `||`";
-    Some(Fault::new(empty.offset, message))
+    Some(PolicyDiagnostic::new(empty.offset, message))
 }
 
 #[expect(

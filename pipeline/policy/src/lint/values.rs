@@ -6,20 +6,20 @@ use model_types::{
 };
 
 use super::expression::{Term, argument_of, attribute, compared, entity, string, variable};
-use crate::attributes::Mentions;
-use crate::check::impossible;
-use crate::entities::{Type, parts};
-use crate::syntax::Fault;
+use crate::attributes::AttributeSet;
+use crate::check::impossible_entity;
+use crate::entities::{EntityKind, parts};
+use crate::syntax::PolicyDiagnostic;
 
 const PRINCIPAL_ATTRIBUTES: [&str; 3] = ["issuer", "subject", "name"];
 const RESOURCE_ATTRIBUTES: [&str; 7] =
     ["name", "algorithm", "purpose", "exportable", "protection", "created_at", "frozen"];
 
-pub(super) fn check(scope: &Scope, term: &Term<'_>) -> Vec<Fault> {
+pub(super) fn check(scope: &Scope, term: &Term<'_>) -> Vec<PolicyDiagnostic> {
     let pairs = compared(term.expression).into_iter();
     let messages = pairs.filter_map(|(subject, literal)| never_equal(subject, literal));
     let messages = messages.chain(never_true(scope, term.expression));
-    messages.map(|message| Fault::new(term.offset, message)).collect()
+    messages.map(|message| PolicyDiagnostic::new(term.offset, message)).collect()
 }
 
 #[expect(
@@ -28,7 +28,7 @@ pub(super) fn check(scope: &Scope, term: &Term<'_>) -> Vec<Fault> {
 )]
 fn never_true(scope: &Scope, expression: &Expr) -> Option<String> {
     match expression.expr_kind() {
-        ExprKind::Lit(Literal::EntityUID(uid)) => impossible(scope, uid),
+        ExprKind::Lit(Literal::EntityUID(uid)) => impossible_entity(scope, uid),
         ExprKind::HasAttr { expr, attr } => unknown_attribute(variable(expr)?, attr),
         ExprKind::ExtHasAttr { expr, attrs } => unknown_attribute(variable(expr)?, attrs.first()),
         ExprKind::BinaryApp { op: BinaryOp::HasTag, arg1, arg2 } => {
@@ -56,7 +56,7 @@ fn unknown_attribute(variable: Var, name: &str) -> Option<String> {
     let exists = match variable {
         Var::Principal => PRINCIPAL_ATTRIBUTES.contains(&name),
         Var::Resource => RESOURCE_ATTRIBUTES.contains(&name),
-        Var::Context => name == "break_glass" || !Mentions::of_attribute(name).is_empty(),
+        Var::Context => name == "break_glass" || !AttributeSet::from_name(name).is_empty(),
         Var::Action => false,
     };
     let tip = if variable == Var::Resource {
@@ -79,8 +79,8 @@ fn unknown_tag(variable: Var, name: &str) -> Option<String> {
 fn never_equal(subject: &Expr, literal: &Expr) -> Option<String> {
     if let Some((variable, uid)) = variable(subject).zip(entity(literal)) {
         let (kind, id) = parts(uid);
-        let is_group =
-            kind? == Type::Group || (kind? == Type::Action && id.parse::<Right>().is_err());
+        let is_group = kind? == EntityKind::Group
+            || (kind? == EntityKind::Action && id.parse::<Right>().is_err());
         return is_group
             .then(|| format!("no {variable} equals a group: write `{variable} in {uid}`"));
     }

@@ -3,11 +3,11 @@
 use std::thread;
 use std::time::Instant;
 
-use model_types::Level;
+use model_types::ScopeLevel;
 use model_types::limits::POLICY_TEXT_MAX;
 
 use super::case::{Case, policy, scope};
-use crate::{Verdicts, check};
+use crate::{VerdictCache, check};
 
 /// Templates for deeply nested conditions: repeated prefix, innermost expression, repeated suffix,
 /// and expected error.
@@ -58,10 +58,10 @@ fn the_deepest_texts_are_refused_on_a_small_stack() {
     on_thread(256 << 10, || {
         for shape in SHAPES.iter().filter(|shape| !shape.3.is_empty()) {
             let text = text(*shape, most_levels(*shape));
-            let faults = check(&scope(Level::Key), &text).unwrap_err();
+            let faults = check(&scope(ScopeLevel::Key), &text).unwrap_err();
             assert!(faults[0].message.contains(shape.3), "{shape:?}: {faults:?}");
             assert!(faults[0].message.len() < 1_000);
-            assert!(!policy(Level::Key, 0, &text).is_readable());
+            assert!(!policy(ScopeLevel::Key, 0, &text).is_readable());
         }
     });
 }
@@ -71,19 +71,19 @@ fn the_deepest_readable_texts_are_decided_alike_on_every_stack() {
     for shape in SHAPES {
         let levels: Vec<_> = (1..=most_levels(*shape)).collect();
         let is_readable =
-            |levels: &usize| policy(Level::Key, 0, &text(*shape, *levels)).is_readable();
+            |levels: &usize| policy(ScopeLevel::Key, 0, &text(*shape, *levels)).is_readable();
         let text = text(*shape, levels.partition_point(is_readable));
         let [small, usual, large] = [256 << 10, 2 << 20, 256 << 20].map(|stack_bytes| {
             on_thread(stack_bytes, || {
                 let mut case = Case::new();
-                case.put(Level::Key, &[&text]);
-                let kept = Verdicts::default().decide(&case.question());
-                (case.told(), format!("{kept:?} {:?}", case.question()))
+                case.put(ScopeLevel::Key, &[&text]);
+                let kept = VerdictCache::default().decide(&case.query());
+                (case.summary(), format!("{kept:?} {:?}", case.query()))
             })
         });
         assert!(small == large && usual == large, "{shape:?}: {} {}", small.0, large.0);
         let start = Instant::now();
-        drop(on_thread(256 << 10, || check(&scope(Level::Key), &text)));
+        drop(on_thread(256 << 10, || check(&scope(ScopeLevel::Key), &text)));
         println!("{shape:?} is checked in {:?}", start.elapsed());
     }
 }
@@ -91,21 +91,21 @@ fn the_deepest_readable_texts_are_decided_alike_on_every_stack() {
 #[test]
 fn a_long_chain_is_taken_and_evaluated_to_its_end() {
     let text = text(("", "context.version==1", "||context.version==0", ""), 120);
-    assert_eq!(check(&scope(Level::Key), &text), Ok(()));
+    assert_eq!(check(&scope(ScopeLevel::Key), &text), Ok(()));
     assert_eq!(
-        on_thread(256 << 10, || Case::new().put(Level::Key, &[&text]).told()),
+        on_thread(256 << 10, || Case::new().put(ScopeLevel::Key, &[&text]).summary()),
         "deny -key/p0"
     );
 }
 
 #[test]
-fn is_may_stand_side_by_side_but_not_deeply_within_itself() {
+fn only_nested_is_operators_are_limited() {
     let within = ("(if ", "true", " then principal else principal) is User in principal", "");
-    assert_eq!(check(&scope(Level::Key), &text(within, 3)), Ok(()));
-    let faults = check(&scope(Level::Key), &text(within, 30)).unwrap_err();
+    assert_eq!(check(&scope(ScopeLevel::Key), &text(within, 3)), Ok(()));
+    let faults = check(&scope(ScopeLevel::Key), &text(within, 30)).unwrap_err();
     assert!(faults[0].message.contains("`is` nests at most 3"), "{faults:?}");
     let beside = ("(", "true", " || (principal is User) && principal is User)", "");
-    assert_eq!(check(&scope(Level::Key), &text(beside, 10)), Ok(()));
+    assert_eq!(check(&scope(ScopeLevel::Key), &text(beside, 10)), Ok(()));
 }
 
 #[test]
@@ -123,7 +123,7 @@ fn the_cost_of_a_check() {
         ("most_errors", set("context.a,")),
     ] {
         let start = Instant::now();
-        assert_eq!(check(&scope(Level::Cluster), &text).is_ok(), name != "most_errors");
+        assert_eq!(check(&scope(ScopeLevel::Cluster), &text).is_ok(), name != "most_errors");
         println!("FIGURE policy_check_{name}_ms = {}", start.elapsed().as_millis());
     }
 }

@@ -3,25 +3,26 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use model_types::{Level, Revision, Span, TokenRole};
+use model_types::{Revision, ScopeLevel, Span, TokenRole};
 
 use super::case::{Case, labels, only, when};
-use crate::Verdicts;
+use crate::VerdictCache;
 
 const ON_LABEL: &str = r#"resource.hasTag("env") && resource.getTag("env") == "prod""#;
 
 #[test]
-fn only_what_the_slice_mentions_makes_a_miss() {
-    let (mut case, verdicts) = (Case::new(), Verdicts::default());
+fn only_referenced_attributes_cause_cache_misses() {
+    let (mut case, verdicts) = (Case::new(), VerdictCache::default());
     let other = r#"forbid(principal, action == Action::"sign", resource) when { context.sealed };"#;
     case.put(
-        Level::Namespace,
+        ScopeLevel::Namespace,
         &[&when("permit", r#"context.now > datetime("2020-01-01")"#), other],
     );
-    let evaluated = |case: &Case| verdicts.decide(&case.question()).evaluated;
+    let evaluated = |case: &Case| verdicts.decide(&case.query()).evaluated;
     assert_eq!([evaluated(&case), evaluated(&case)], [1, 0]);
     (case.context.source, case.context.is_sealed, case.context.aad) = (None, true, b"a");
-    (case.held[0], case.context.now) = (only(TokenRole::User), case.context.now.plus(Span(249)));
+    (case.direct_roles[0], case.context.now) =
+        (only(TokenRole::User), case.context.now.plus(Span(249)));
     assert_eq!(evaluated(&case), 0);
     case.context.now = case.context.now.plus(Span(1));
     assert_eq!([evaluated(&case), evaluated(&case)], [1, 0]);
@@ -31,43 +32,46 @@ fn only_what_the_slice_mentions_makes_a_miss() {
 
 #[test]
 fn only_the_statements_on_the_aad_are_evaluated_again() {
-    let (mut case, verdicts) = (Case::new(), Verdicts::default());
-    case.put(Level::Key, &[&when("permit", ON_LABEL), &when("forbid", r#"context.aad == "b""#)]);
+    let (mut case, verdicts) = (Case::new(), VerdictCache::default());
+    case.put(
+        ScopeLevel::Key,
+        &[&when("permit", ON_LABEL), &when("forbid", r#"context.aad == "b""#)],
+    );
     for (aad, expected) in [(b"a", (true, 2)), (b"b", (false, 1)), (b"a", (true, 1))] {
         case.context.aad = aad;
-        let verdict = verdicts.decide(&case.question());
+        let verdict = verdicts.decide(&case.query());
         assert_eq!((verdict.is_allowed, verdict.evaluated), expected);
     }
 }
 
 #[test]
 fn a_replaced_policy_is_neither_applied_nor_held_in_memory() {
-    let (mut case, verdicts) = (Case::new(), Verdicts::default());
-    case.put(Level::Key, &[&when("permit", ON_LABEL)]);
-    assert!(verdicts.decide(&case.question()).is_allowed);
+    let (mut case, verdicts) = (Case::new(), VerdictCache::default());
+    case.put(ScopeLevel::Key, &[&when("permit", ON_LABEL)]);
+    assert!(verdicts.decide(&case.query()).is_allowed);
     let former = std::sync::Arc::downgrade(&case.rules[2].as_ref().unwrap().policies()[0]);
     // Replacing a policy must take effect even if the revision stays the same.
-    case.put(Level::Key, &[&when("forbid", ON_LABEL)]);
-    assert!(!verdicts.decide(&case.question()).is_allowed);
+    case.put(ScopeLevel::Key, &[&when("forbid", ON_LABEL)]);
+    assert!(!verdicts.decide(&case.query()).is_allowed);
     assert_eq!(former.strong_count(), 0);
 }
 
 #[test]
 fn the_labels_of_a_namespace_without_rules_are_read_each_time() {
-    let (mut case, verdicts) = (Case::new(), Verdicts::default());
-    case.put(Level::Cluster, &[&when("permit", r#"resource.getTag("tier") == "gold""#)]);
-    (case.level, case.rules[1]) = (Level::Namespace, None);
-    assert!(verdicts.decide(&case.question()).is_allowed);
+    let (mut case, verdicts) = (Case::new(), VerdictCache::default());
+    case.put(ScopeLevel::Cluster, &[&when("permit", r#"resource.getTag("tier") == "gold""#)]);
+    (case.level, case.rules[1]) = (ScopeLevel::Namespace, None);
+    assert!(verdicts.decide(&case.query()).is_allowed);
     case.namespace_labels = labels("tier", "lead");
-    assert!(!verdicts.decide(&case.question()).is_allowed);
+    assert!(!verdicts.decide(&case.query()).is_allowed);
 }
 
 #[test]
-fn a_stale_verdict_is_found_by_the_shadow_and_ends_all_keeping() {
-    let (mut case, verdicts) = (Case::new(), Verdicts::default());
-    case.put(Level::Namespace, &[&when("permit", ON_LABEL)]);
+fn cross_check_detects_stale_entry_and_disables_cache() {
+    let (mut case, verdicts) = (Case::new(), VerdictCache::default());
+    case.put(ScopeLevel::Namespace, &[&when("permit", ON_LABEL)]);
     let allowed = |case: &Case, times| {
-        (0..times).filter(|_| verdicts.decide(&case.question()).is_allowed).count()
+        (0..times).filter(|_| verdicts.decide(&case.query()).is_allowed).count()
     };
     // One cache miss, then 1,024 hits. The last hit is cross-checked against Cedar and agrees.
     assert_eq!(allowed(&case, 1_025), 1_025);
@@ -78,12 +82,12 @@ fn a_stale_verdict_is_found_by_the_shadow_and_ends_all_keeping() {
     assert_eq!(allowed(&case, 1_024), 1_024);
     case.context.now = case.context.now.plus(Span(1));
     assert_eq!(allowed(&case, 1_023), 1_023);
-    let found = verdicts.decide(&case.question());
+    let found = verdicts.decide(&case.query());
     assert!(found.is_mismatch && !found.is_allowed);
 
     (case.key_labels, case.key_revision) = (labels("env", "prod"), Revision(9));
     for _ in 0..2 {
-        let verdict = verdicts.decide(&case.question());
+        let verdict = verdicts.decide(&case.query());
         assert_eq!((verdict.is_allowed, verdict.is_mismatch, verdict.evaluated), (true, false, 1));
     }
 }
@@ -102,13 +106,13 @@ fn the_cost_of_a_decision() {
         ("aad", 101, true, 20_000),
         ("miss", 100, false, 200),
     ] {
-        let (mut case, verdicts) = (Case::new(), Verdicts::default());
-        case.put(Level::Namespace, &texts[..policies]).held[1] = only(TokenRole::User);
+        let (mut case, verdicts) = (Case::new(), VerdictCache::default());
+        case.put(ScopeLevel::Namespace, &texts[..policies]).direct_roles[1] = only(TokenRole::User);
         case.context.aad = br#"{"tenant":"a"}"#;
-        let (question, start) = (case.question(), Instant::now());
+        let (query, start) = (case.query(), Instant::now());
         for _ in 0..times {
-            let question = black_box(&question);
-            let verdict = if is_kept { verdicts.decide(question) } else { crate::decide(question) };
+            let query = black_box(&query);
+            let verdict = if is_kept { verdicts.decide(query) } else { crate::decide(query) };
             assert!(verdict.is_allowed);
         }
         println!("FIGURE policy_{name}_ns = {}", start.elapsed().as_nanos() / times);

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model_types::{
-    Algorithm, AuthMethod, KeyId, KeyName, Label, Level, Name, Namespace, Protection, Purpose,
-    Revision, Right, Roles, Scope, Time, TokenRole,
+    Algorithm, AuthMethod, KeyId, KeyName, Label, Name, Namespace, Protection, Purpose, Revision,
+    Right, Roles, Scope, ScopeLevel, Time, TokenRole,
 };
 
 use crate::{
-    Caller, Context, KeyFacts, Kind, Match, NamespaceFacts, Policy, Question, Resource, Rules,
-    Verdict, decide, reference,
+    AccessQuery, Caller, Context, KeyFacts, NamespaceFacts, Policy, PolicyMatch, PrincipalKind,
+    Resource, Rules, Verdict, decide, reference,
 };
 
 pub(super) const TOKEN: &str = "0123456789abcdef0123456789abcdef";
@@ -20,10 +20,10 @@ pub(super) const KEY: &str = "abababababababababababababababab";
 /// in namespace `shop` (label `tier=gold`).
 pub(super) struct Case {
     pub(super) caller: Caller,
-    pub(super) held: [Roles; 2],
+    pub(super) direct_roles: [Roles; 2],
     pub(super) is_recovery: bool,
     pub(super) right: Right,
-    pub(super) level: Level,
+    pub(super) level: ScopeLevel,
     pub(super) is_absent: bool,
     pub(super) is_policy_only: bool,
     pub(super) key_revision: Revision,
@@ -37,11 +37,11 @@ pub(super) struct Case {
 impl Case {
     pub(super) fn new() -> Self {
         Self {
-            caller: caller(Kind::User, "corp/alice", &["corp/ops"]),
-            held: Default::default(),
+            caller: caller(PrincipalKind::User, "corp/alice", &["corp/ops"]),
+            direct_roles: Default::default(),
             is_recovery: false,
             right: Right::Encrypt,
-            level: Level::Key,
+            level: ScopeLevel::Key,
             is_absent: false,
             is_policy_only: false,
             key_revision: Revision(0),
@@ -59,13 +59,13 @@ impl Case {
     }
 
     /// Replaces a scope's policies with `texts`, naming them `p0`, `p1` and so on.
-    pub(super) fn put(&mut self, level: Level, texts: &[&str]) -> &mut Self {
+    pub(super) fn put(&mut self, level: ScopeLevel, texts: &[&str]) -> &mut Self {
         let policies = texts.iter().enumerate().map(|(at, text)| policy(level, at, text));
         self.rules[level as usize] = Some(Rules::new(Revision(1), policies.collect(), vec![]));
         self
     }
 
-    pub(super) fn question(&self) -> Question<'_> {
+    pub(super) fn query(&self) -> AccessQuery<'_> {
         let (name, labels) = (&self.names.0, &self.namespace_labels);
         let namespace = NamespaceFacts { name, is_frozen: false, labels };
         let key = KeyFacts {
@@ -81,14 +81,14 @@ impl Case {
             revision: self.key_revision,
         };
         let resource = match self.level {
-            Level::Cluster => Resource::Cluster,
-            Level::Namespace => Resource::Namespace(namespace),
-            Level::Key if self.is_absent => Resource::AbsentKey(namespace, key.name),
-            Level::Key => Resource::Key(namespace, key),
+            ScopeLevel::Cluster => Resource::Cluster,
+            ScopeLevel::Namespace => Resource::Namespace(namespace),
+            ScopeLevel::Key if self.is_absent => Resource::AbsentKey(namespace, key.name),
+            ScopeLevel::Key => Resource::Key(namespace, key),
         };
-        Question {
+        AccessQuery {
             caller: &self.caller,
-            held: self.held,
+            direct_roles: self.direct_roles,
             is_recovery: self.is_recovery,
             right: self.right,
             resource,
@@ -100,18 +100,18 @@ impl Case {
     /// Decides the request and asserts that Cedar's full authorizer agrees.
     #[track_caller]
     pub(super) fn verdict(&self) -> Verdict {
-        let verdict = decide(&self.question());
-        assert!(reference::agrees(&self.question(), &verdict), "{verdict:?}");
+        let verdict = decide(&self.query());
+        assert!(reference::agrees(&self.query(), &verdict), "{verdict:?}");
         verdict
     }
 
     /// Summarizes the decision, such as `deny +p0 -cluster/p1 !key/p0`. `+` marks a permit, `-` a
     /// forbid, and `!` a forbid that failed to evaluate.
     #[track_caller]
-    pub(super) fn told(&self) -> String {
+    pub(super) fn summary(&self) -> String {
         let verdict = self.verdict();
-        let name = |sign, one: &Match| {
-            format!(" {}{}", if one.erred { '!' } else { sign }, one.policy.recorded())
+        let name = |sign, one: &PolicyMatch| {
+            format!(" {}{}", if one.erred { '!' } else { sign }, one.policy.audit_name())
         };
         let mut text = String::from(if verdict.is_allowed { "allow" } else { "deny" });
         text.extend(verdict.permits().map(|one| name('+', one)));
@@ -120,21 +120,21 @@ impl Case {
     }
 
     pub(super) fn holds(&self, condition: &str) -> Option<bool> {
-        policy(Level::Cluster, 0, &when("permit", condition)).statements()[0]
-            .holds(&self.question())
+        policy(ScopeLevel::Cluster, 0, &when("permit", condition)).statements()[0]
+            .conditions_hold(&self.query())
     }
 }
 
-pub(super) fn scope(level: Level) -> Scope {
+pub(super) fn scope(level: ScopeLevel) -> Scope {
     let namespace = Namespace::new("shop").unwrap();
     match level {
-        Level::Cluster => Scope::Cluster,
-        Level::Namespace => Scope::Namespace(namespace),
-        Level::Key => Scope::Key(namespace, KeyName::new("pan").unwrap()),
+        ScopeLevel::Cluster => Scope::Cluster,
+        ScopeLevel::Namespace => Scope::Namespace(namespace),
+        ScopeLevel::Key => Scope::Key(namespace, KeyName::new("pan").unwrap()),
     }
 }
 
-pub(super) fn policy(level: Level, number: usize, text: &str) -> Arc<Policy> {
+pub(super) fn policy(level: ScopeLevel, number: usize, text: &str) -> Arc<Policy> {
     Arc::new(Policy::parse(scope(level), Name::new(format!("p{number}")).unwrap(), text))
 }
 
@@ -143,9 +143,9 @@ pub(super) fn when(effect: &str, condition: &str) -> String {
     format!("{effect}(principal, action, resource) when {{ {condition} }};")
 }
 
-pub(super) fn caller(kind: Kind, id: &str, groups: &[&str]) -> Caller {
+pub(super) fn caller(kind: PrincipalKind, id: &str, groups: &[&str]) -> Caller {
     let groups = groups.iter().map(ToString::to_string).collect();
-    let name = if kind == Kind::Token { "ci" } else { "" };
+    let name = if kind == PrincipalKind::Token { "ci" } else { "" };
     Caller::new(kind, id.into(), name.into(), groups, AuthMethod::Jwt, true)
 }
 

@@ -1,16 +1,16 @@
 //! Tests which policies pass validation before they are stored.
 
-use model_types::Level::{self, Cluster, Key, Namespace};
+use model_types::ScopeLevel::{self, Cluster, Key, Namespace};
 
 use super::case::{KEY, TOKEN, scope};
-use crate::{Fault, check};
+use crate::{PolicyDiagnostic, check};
 
-fn faults(level: Level, text: &str) -> Vec<Fault> {
+fn faults(level: ScopeLevel, text: &str) -> Vec<PolicyDiagnostic> {
     check(&scope(level), text).err().unwrap_or_default()
 }
 
 #[test]
-fn natural_policies_are_taken() {
+fn typical_policies_are_accepted() {
     let uses = r#"action in Action::"use_keys""#;
     let mut refused = Vec::new();
     for (level, text) in [
@@ -84,7 +84,7 @@ fn natural_policies_are_taken() {
 }
 
 #[test]
-fn a_fault_names_its_place_and_its_cause() {
+fn errors_report_position_and_cause() {
     let head = |head: &str| format!("permit({head});");
     let on = |resource: &str| head(&format!("principal, action, resource {resource}"));
     let by = |principal: &str| head(&format!("principal {principal}, action, resource"));
@@ -143,7 +143,7 @@ fn a_fault_names_its_place_and_its_cause() {
 }
 
 #[test]
-fn the_first_sixteen_faults_are_told_in_the_order_of_the_text() {
+fn first_sixteen_errors_are_reported_in_order() {
     for statement in ["permit(principal, action, resource in Key::\"a\");", "permit(principal);"] {
         let faults = faults(Cluster, &statement.repeat(40));
         assert_eq!(faults.len(), 16);

@@ -2,11 +2,11 @@
 
 use std::net::IpAddr;
 
-use model_types::Level::{Cluster, Key, Namespace};
+use model_types::ScopeLevel::{Cluster, Key, Namespace};
 use model_types::{Algorithm, Export, Purpose, Revision, Right, Roles, Time, TokenRole};
 
 use super::case::{Case, KEY, TOKEN, caller, only, policy, when};
-use crate::{Kind, Mentions, Principals, Rules};
+use crate::{AttributeSet, PrincipalKind, PrincipalMatcher, Rules};
 
 const PERMIT: &str = "permit(principal, action, resource);";
 const FORBID: &str = "forbid(principal, action, resource);";
@@ -14,7 +14,7 @@ const OVERFLOW: &str = "context.version + 9223372036854775807 > 0";
 
 fn user() -> Case {
     let mut case = Case::new();
-    case.held[1] = only(TokenRole::User);
+    case.direct_roles[1] = only(TokenRole::User);
     case
 }
 
@@ -23,32 +23,32 @@ fn roles_of_a_namespace_do_not_reach_the_cluster() {
     let mut case = Case::new();
     let groups = vec![("corp/ops".into(), TokenRole::Admin), ("corp/dev".into(), TokenRole::User)];
     case.rules[1] = Some(Rules::new(Revision(1), vec![], groups));
-    case.held[1] = only(TokenRole::Auditor);
-    assert_eq!(case.told(), "deny");
+    case.direct_roles[1] = only(TokenRole::Auditor);
+    assert_eq!(case.summary(), "deny");
     case.right = Right::ListPolicies;
     assert_eq!(case.verdict().roles, only(TokenRole::Admin) | only(TokenRole::Auditor));
-    assert_eq!(case.told(), "allow");
+    assert_eq!(case.summary(), "allow");
     case.put(Namespace, &[PERMIT]).level = Cluster;
-    assert_eq!((case.told().as_str(), case.verdict().roles), ("deny", Roles::default()));
+    assert_eq!((case.summary().as_str(), case.verdict().roles), ("deny", Roles::default()));
 }
 
 #[test]
 fn a_forbid_wins_and_each_policy_is_named_once() {
     let mut case = user();
     case.put(Key, &[&PERMIT.repeat(2)]).put(Namespace, &[&when("forbid", "false"), PERMIT]);
-    assert_eq!(case.told(), "allow +p1 +key/p0");
+    assert_eq!(case.summary(), "allow +p1 +key/p0");
     case.put(Cluster, &[&[FORBID, PERMIT, FORBID].concat()]);
-    assert_eq!(case.told(), "deny +cluster/p0 +p1 +key/p0 -cluster/p0");
+    assert_eq!(case.summary(), "deny +cluster/p0 +p1 +key/p0 -cluster/p0");
 }
 
 #[test]
-fn a_forbid_that_errs_forbids_and_a_permit_that_errs_permits_nothing() {
+fn evaluation_errors_fail_closed() {
     let mut case = user();
-    assert_eq!(case.put(Namespace, &[&when("forbid", OVERFLOW)]).told(), "deny !p0");
-    assert_eq!(case.put(Namespace, &[&when("forbid", "1")]).told(), "deny !p0");
-    assert_eq!(case.put(Namespace, &[&when("permit", OVERFLOW)]).told(), "allow");
-    case.held[1] = Roles::default();
-    assert_eq!((case.told().as_str(), case.verdict().erred), ("deny", 1));
+    assert_eq!(case.put(Namespace, &[&when("forbid", OVERFLOW)]).summary(), "deny !p0");
+    assert_eq!(case.put(Namespace, &[&when("forbid", "1")]).summary(), "deny !p0");
+    assert_eq!(case.put(Namespace, &[&when("permit", OVERFLOW)]).summary(), "allow");
+    case.direct_roles[1] = Roles::default();
+    assert_eq!((case.summary().as_str(), case.verdict().erred), ("deny", 1));
 }
 
 #[test]
@@ -58,9 +58,9 @@ fn a_forbid_of_a_group_of_actions_applies() {
         &when("forbid", r#"action in [Action::"sign", Action::"use_keys"]"#),
     ] {
         let mut case = user();
-        assert_eq!(case.put(Cluster, &[text]).told(), "deny -cluster/p0");
+        assert_eq!(case.put(Cluster, &[text]).summary(), "deny -cluster/p0");
         case.right = Right::ShowKey;
-        assert_eq!(case.told(), "allow");
+        assert_eq!(case.summary(), "allow");
     }
 }
 
@@ -68,11 +68,11 @@ fn a_forbid_of_a_group_of_actions_applies() {
 fn only_its_own_policies_permit_the_use_of_a_key_that_is_policy_only() {
     let mut case = user();
     case.put(Cluster, &[PERMIT]).put(Namespace, &[PERMIT]).is_policy_only = true;
-    assert_eq!(case.told(), "deny");
-    assert_eq!(case.put(Key, &[PERMIT]).told(), "allow +key/p0");
-    assert_eq!(case.put(Cluster, &[FORBID]).told(), "deny +key/p0 -cluster/p0");
+    assert_eq!(case.summary(), "deny");
+    assert_eq!(case.put(Key, &[PERMIT]).summary(), "allow +key/p0");
+    assert_eq!(case.put(Cluster, &[FORBID]).summary(), "deny +key/p0 -cluster/p0");
     case.put(Cluster, &[]).put(Key, &[]).right = Right::DisableKey;
-    assert_eq!(case.told(), "allow +p0");
+    assert_eq!(case.summary(), "allow +p0");
 }
 
 #[test]
@@ -87,25 +87,29 @@ fn no_scope_locks_out_the_admins_of_a_wider_one() {
         ([none, none], true, Right::WhoCan, "deny"),
         ([admin, admin], true, Right::Encrypt, "deny -cluster/p0 -p0 -key/p0 !key/p1"),
     ] {
-        (case.held, case.is_recovery, case.right) = (held, is_recovery, right);
-        assert_eq!(case.told(), expected);
+        (case.direct_roles, case.is_recovery, case.right) = (held, is_recovery, right);
+        assert_eq!(case.summary(), expected);
     }
     case.rules[0] =
         Some(Rules::new(Revision(1), vec![], vec![("corp/ops".into(), TokenRole::Admin)]));
-    (case.held, case.is_recovery, case.right) = ([none; 2], false, Right::DeletePolicy);
-    assert_eq!(case.told(), "allow");
+    (case.direct_roles, case.is_recovery, case.right) = ([none; 2], false, Right::DeletePolicy);
+    assert_eq!(case.summary(), "allow");
 }
 
 #[test]
-fn an_unreadable_policy_leaves_only_revoking_and_mending() {
-    let mending = [Right::PutPolicy, Right::DeletePolicy, Right::ListPolicies, Right::ShowPolicy];
+fn unparsable_policy_allows_only_revocation_and_repair() {
+    let repairs = [Right::PutPolicy, Right::DeletePolicy, Right::ListPolicies, Right::ShowPolicy];
     for text in ["", "permit(", "permit(principal == ?principal, action, resource);"] {
         let mut case = Case::new();
         case.put(Namespace, &[PERMIT, text]);
         for right in Right::ALL {
             case.right = *right;
-            let goes_on = right.revokes() || mending.contains(right);
-            assert_eq!(case.told(), if goes_on { "allow +p0" } else { "deny +p0 !p1" }, "{right}");
+            let is_allowed = right.revokes() || repairs.contains(right);
+            assert_eq!(
+                case.summary(),
+                if is_allowed { "allow +p0" } else { "deny +p0 !p1" },
+                "{right}"
+            );
         }
     }
 }
@@ -113,7 +117,7 @@ fn an_unreadable_policy_leaves_only_revoking_and_mending() {
 #[test]
 fn conditions_see_the_caller_the_resource_and_the_context() {
     let mut case = Case::new();
-    case.caller = caller(Kind::Service, "mesh/spiffe://td/a", &["mesh/b", "mesh/a"]);
+    case.caller = caller(PrincipalKind::Service, "mesh/spiffe://td/a", &["mesh/b", "mesh/a"]);
     for condition in [
         r#"principal.issuer == "mesh" && principal.subject == "spiffe://td/a""#,
         r#"principal in Group::"mesh/a" && !(principal in Group::"corp/a")"#,
@@ -135,13 +139,13 @@ fn conditions_see_the_caller_the_resource_and_the_context() {
     assert_eq!(case.holds(absent), Some(true));
 
     (case.level, case.right, case.caller) =
-        (Namespace, Right::CreateKey, caller(Kind::Token, TOKEN, &[]));
-    case.context.making = Some((Algorithm::Ed25519, Purpose::SignVerify, Export::Sealed));
+        (Namespace, Right::CreateKey, caller(PrincipalKind::Token, TOKEN, &[]));
+    case.context.new_key = Some((Algorithm::Ed25519, Purpose::SignVerify, Export::Sealed));
     let making = r#"[context.algorithm, context.purpose] == ["ed25519", "sign_verify"]
         && context.export == "sealed" && resource.getTag("tier") == "gold" && principal.name == "ci""#;
     assert_eq!((case.holds(making), case.holds("context.version == 1")), (Some(true), None));
 
-    (case.right, case.context.giving) = (Right::CreateToken, only(TokenRole::Admin));
+    (case.right, case.context.granted_roles) = (Right::CreateToken, only(TokenRole::Admin));
     case.context.now = Time(u64::MAX);
     let giving = r#"context.roles == ["admin"] && context.now > datetime("9999-01-01")"#;
     assert_eq!(case.holds(giving), Some(true));
@@ -191,35 +195,38 @@ fn an_aad_is_a_text_and_pairs_only_within_the_bounds() {
 }
 
 #[test]
-fn a_statement_tells_its_principals_and_what_it_mentions() {
+fn statement_reports_principals_and_attributes() {
     for (head, expected) in [
-        ("", Principals::Any),
-        ("is Token", Principals::All(Kind::Token)),
-        (r#"in User::"a/b""#, Principals::One(Kind::User, "a/b".into())),
-        (r#"is User in Group::"a/b""#, Principals::Group(Some(Kind::User), "a/b".into())),
-        (r#"is Service in User::"a/b""#, Principals::Nobody),
-        (r#"== Other::User::"a/b""#, Principals::Nobody),
+        ("", PrincipalMatcher::Any),
+        ("is Token", PrincipalMatcher::All(PrincipalKind::Token)),
+        (r#"in User::"a/b""#, PrincipalMatcher::One(PrincipalKind::User, "a/b".into())),
+        (
+            r#"is User in Group::"a/b""#,
+            PrincipalMatcher::Group(Some(PrincipalKind::User), "a/b".into()),
+        ),
+        (r#"is Service in User::"a/b""#, PrincipalMatcher::Unsatisfiable),
+        (r#"== Other::User::"a/b""#, PrincipalMatcher::Unsatisfiable),
     ] {
         let policy = policy(Cluster, 0, &format!("permit(principal {head}, action, resource);"));
         assert_eq!(*policy.statements()[0].principals(), expected);
     }
     let alice = Case::new().caller;
     for (condition, mentions, names, is_named) in [
-        ("resource.exportable && context.break_glass", Mentions::default(), "", false),
+        ("resource.exportable && context.break_glass", AttributeSet::default(), "", false),
         (
             r#"context["aad_sha256"] == context.now"#,
-            Mentions::AAD | Mentions::NOW,
+            AttributeSet::AAD | AttributeSet::NOW,
             "now aad",
             false,
         ),
-        ("context has source.a.b", Mentions::SOURCE, "source", false),
-        (r#"principal in [Group::"corp/ops"]"#, Mentions::PRINCIPAL, "", true),
-        (r#"principal != User::"corp/alice""#, Mentions::PRINCIPAL, "", true),
-        (r#"principal == Service::"corp/alice""#, Mentions::PRINCIPAL, "", false),
+        ("context has source.a.b", AttributeSet::SOURCE, "source", false),
+        (r#"principal in [Group::"corp/ops"]"#, AttributeSet::PRINCIPAL, "", true),
+        (r#"principal != User::"corp/alice""#, AttributeSet::PRINCIPAL, "", true),
+        (r#"principal == Service::"corp/alice""#, AttributeSet::PRINCIPAL, "", false),
     ] {
         let policy = policy(Cluster, 0, &when("permit", condition));
         let statement = &policy.statements()[0];
-        assert_eq!((statement.mentions(), statement.names(&alice)), (mentions, is_named));
+        assert_eq!((statement.mentions(), statement.names_caller(&alice)), (mentions, is_named));
         assert_eq!(mentions.names().collect::<Vec<_>>().join(" "), names);
     }
     let bare = policy(Cluster, 0, &when("permit", "{all: context}.all.mfa"));

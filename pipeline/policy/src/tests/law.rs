@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model_types::{
-    Algorithm, AuthMethod, Export, KeyId, KeyName, Label, Level, Namespace, Protection, Purpose,
-    Revision, Right, Roles, Time, TokenRole,
+    Algorithm, AuthMethod, Export, KeyId, KeyName, Label, Namespace, Protection, Purpose, Revision,
+    Right, Roles, ScopeLevel, Time, TokenRole,
 };
 
 use super::case::{labels, only, policy};
 use crate::{
-    Caller, Context, KeyFacts, Kind, NamespaceFacts, Policy, Question, Resource, Rules, Verdicts,
-    decide, reference,
+    AccessQuery, Caller, Context, KeyFacts, NamespaceFacts, Policy, PrincipalKind, Resource, Rules,
+    VerdictCache, decide, reference,
 };
 
 /// The number of decisions before the test generates a new random state.
-const ROUND: u64 = 100;
+const DECISIONS_PER_ROUND: u64 = 100;
 
 const GROUPS: &[&str] = &["i/a", "i/b", "j/a"];
 const RIGHTS: &[Right] = &[
@@ -106,26 +106,28 @@ const CONDITIONS: &[&str] = &[
 #[test]
 fn slices_and_kept_verdicts_agree_with_the_whole_set() {
     let number = |name, or| std::env::var(name).map_or(or, |text| text.parse().expect(name));
-    let (rounds, first) =
-        (number("POLICY_DECISIONS", 3_000_u64).div_ceil(ROUND), number("POLICY_SEED", 0));
+    let (rounds, first) = (
+        number("POLICY_DECISIONS", 3_000_u64).div_ceil(DECISIONS_PER_ROUND),
+        number("POLICY_SEED", 0),
+    );
     let (mut allowed, mut hits, mut erred, mut permitted, mut forbidden) = (0, 0, 0, 0, 0);
     for seed in first..first + rounds {
-        let mut dice = Dice(seed);
-        let (mut state, verdicts) = (State::new(&mut dice), Verdicts::default());
-        let mut choices = [0; 17].map(|_| dice.below(1 << 16));
-        for _ in 0..ROUND {
+        let mut rng = TestRng(seed);
+        let (mut state, verdicts) = (State::new(&mut rng), VerdictCache::default());
+        let mut choices = [0; 17].map(|_| rng.below(1 << 16));
+        for _ in 0..DECISIONS_PER_ROUND {
             // Change one input at a time, to detect inputs that are missing from the cache key.
-            choices[dice.below(choices.len())] = dice.below(1 << 16);
-            if dice.below(6) == 0 {
-                state.change(&mut dice, choices[0] % 2, choices[0] % 4);
+            choices[rng.below(choices.len())] = rng.below(1 << 16);
+            if rng.below(6) == 0 {
+                state.change(&mut rng, choices[0] % 2, choices[0] % 4);
             }
             let caller = caller(&choices);
-            let question = state.question(&caller, &choices);
-            let (sliced, kept) = (decide(&question), verdicts.decide(&question));
+            let query = state.query(&caller, &choices);
+            let (sliced, kept) = (decide(&query), verdicts.decide(&query));
             for verdict in [&sliced, &kept] {
                 assert!(
-                    reference::agrees(&question, verdict),
-                    "POLICY_SEED={seed}: {verdict:?} for {question:#?}"
+                    reference::agrees(&query, verdict),
+                    "POLICY_SEED={seed}: {verdict:?} for {query:#?}"
                 );
             }
             assert_eq!((kept.erred, kept.mentions), (sliced.erred, sliced.mentions), "{seed}");
@@ -136,7 +138,7 @@ fn slices_and_kept_verdicts_agree_with_the_whole_set() {
             forbidden += u64::from(kept.forbids().next().is_some());
         }
     }
-    let decisions = rounds * ROUND;
+    let decisions = rounds * DECISIONS_PER_ROUND;
     println!("FIGURE policy_decisions = {decisions}");
     for (name, count, one_in) in [
         ("allowed", allowed, 4),
@@ -157,7 +159,7 @@ fn slices_and_kept_verdicts_agree_with_the_whole_set() {
 fn caller(choices: &[usize; 17]) -> Caller {
     let groups = GROUPS.iter().enumerate().filter(|(bit, _)| choices[3] >> bit & 1 == 1);
     Caller::new(
-        [Kind::User, Kind::Service, Kind::Token][choices[4] % 3],
+        [PrincipalKind::User, PrincipalKind::Service, PrincipalKind::Token][choices[4] % 3],
         ["i/a", "i/b"][choices[4] / 3 % 2].into(),
         ["a", "b"][choices[5] % 2].into(),
         groups.map(|(_, group)| (*group).into()).collect(),
@@ -175,7 +177,7 @@ struct State {
 }
 
 struct Scope {
-    level: Level,
+    level: ScopeLevel,
     rules: Rules,
     labels: BTreeMap<Label, Label>,
     /// For a namespace, whether it is frozen. For a key, whether it is exportable.
@@ -185,12 +187,12 @@ struct Scope {
 }
 
 impl State {
-    fn new(dice: &mut Dice) -> Self {
-        use Level::{Cluster, Key};
-        let levels = [Cluster, Level::Namespace, Level::Namespace, Key, Key, Key, Key];
+    fn new(rng: &mut TestRng) -> Self {
+        use ScopeLevel::{Cluster, Key};
+        let levels = [Cluster, ScopeLevel::Namespace, ScopeLevel::Namespace, Key, Key, Key, Key];
         let scopes = levels.map(|level| {
-            let policies = (0..dice.below(6)).map(|_| dice.policy(level)).collect();
-            let (rules, labels) = (Rules::new(Revision(0), policies, dice.groups()), dice.labels());
+            let policies = (0..rng.below(6)).map(|_| rng.policy(level)).collect();
+            let (rules, labels) = (Rules::new(Revision(0), policies, rng.groups()), rng.labels());
             Scope {
                 level,
                 rules,
@@ -207,26 +209,26 @@ impl State {
 
     /// Randomly changes the policies or attributes of the cluster, the given namespace or the given
     /// key.
-    fn change(&mut self, dice: &mut Dice, namespace: usize, key: usize) {
+    fn change(&mut self, rng: &mut TestRng, namespace: usize, key: usize) {
         self.revision += 1;
-        let scope = &mut self.scopes[dice.pick(&[0, 1 + namespace, 3 + key, 3 + key])];
+        let scope = &mut self.scopes[rng.pick(&[0, 1 + namespace, 3 + key, 3 + key])];
         let mut policies = scope.rules.policies().to_vec();
         scope.revision = Revision(self.revision);
-        match dice.below(5) {
-            0 => policies.insert(dice.below(policies.len() + 1), dice.policy(scope.level)),
-            1 if !policies.is_empty() => drop(policies.remove(dice.below(policies.len()))),
+        match rng.below(5) {
+            0 => policies.insert(rng.below(policies.len() + 1), rng.policy(scope.level)),
+            1 if !policies.is_empty() => drop(policies.remove(rng.below(policies.len()))),
             _ => {
-                scope.labels = dice.labels();
-                (scope.flag, scope.is_policy_only) = (dice.below(4) == 0, dice.below(4) == 0);
-                if scope.level == Level::Key {
+                scope.labels = rng.labels();
+                (scope.flag, scope.is_policy_only) = (rng.below(4) == 0, rng.below(4) == 0);
+                if scope.level == ScopeLevel::Key {
                     return;
                 }
             }
         }
-        scope.rules = Rules::new(scope.revision, policies, dice.groups());
+        scope.rules = Rules::new(scope.revision, policies, rng.groups());
     }
 
-    fn question<'a>(&'a self, caller: &'a Caller, choices: &[usize; 17]) -> Question<'a> {
+    fn query<'a>(&'a self, caller: &'a Caller, choices: &[usize; 17]) -> AccessQuery<'a> {
         let (at, right) = (choices[0] % 4, RIGHTS[choices[1] % RIGHTS.len()]);
         let [cluster, space, own] = [0, 1 + at % 2, 3 + at].map(|at| &self.scopes[at]);
         let name = &self.namespaces[at % 2];
@@ -244,10 +246,10 @@ impl State {
             revision: own.revision,
         };
         let resource = match right.levels()[choices[2] % right.levels().len()] {
-            Level::Cluster => Resource::Cluster,
-            Level::Namespace => Resource::Namespace(namespace),
-            Level::Key if choices[2] % 10 == 9 => Resource::AbsentKey(namespace, key.name),
-            Level::Key => Resource::Key(namespace, key),
+            ScopeLevel::Cluster => Resource::Cluster,
+            ScopeLevel::Namespace => Resource::Namespace(namespace),
+            ScopeLevel::Key if choices[2] % 10 == 9 => Resource::AbsentKey(namespace, key.name),
+            ScopeLevel::Key => Resource::Key(namespace, key),
         };
         let role = |choice: usize| TokenRole::ALL.get(choice % 12).copied().into_iter().collect();
         let source =
@@ -258,9 +260,9 @@ impl State {
             [Purpose::SignVerify, Purpose::Mac][choices[14] / 2 % 2],
             [Export::None, Export::Sealed][choices[15] % 2],
         );
-        Question {
+        AccessQuery {
             caller,
-            held: [role(choices[6]), role(choices[6] / 12)],
+            direct_roles: [role(choices[6]), role(choices[6] / 12)],
             is_recovery: choices[7] % 8 == 7,
             right,
             resource,
@@ -272,17 +274,17 @@ impl State {
                 aad: aads[choices[11] % 4],
                 version: [1, 1, 2][choices[12] % 3],
                 is_sealed: choices[13] % 2 == 1,
-                making: (!choices[15].is_multiple_of(5)).then_some(making),
-                giving: [Roles::default(), only(TokenRole::User)][choices[16] % 2],
+                new_key: (!choices[15].is_multiple_of(5)).then_some(making),
+                granted_roles: [Roles::default(), only(TokenRole::User)][choices[16] % 2],
             },
         }
     }
 }
 
 /// A `SplitMix64` pseudo-random number generator.
-struct Dice(u64);
+struct TestRng(u64);
 
-impl Dice {
+impl TestRng {
     fn below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -294,7 +296,7 @@ impl Dice {
         all[self.below(all.len())]
     }
 
-    fn policy(&mut self, level: Level) -> Arc<Policy> {
+    fn policy(&mut self, level: ScopeLevel) -> Arc<Policy> {
         if self.below(100) == 0 {
             return policy(level, 0, "unreadable");
         }

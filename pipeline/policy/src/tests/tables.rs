@@ -7,14 +7,14 @@ use cedar_policy_core::ast::{EntityUID, RequestSchema};
 use cedar_policy_core::entities::Dereference;
 use cedar_policy_core::extensions::Extensions;
 use cedar_policy_core::validator::ValidatorActionId;
-use model_types::{Level, Right, RightGroup, TokenRole};
+use model_types::{Right, RightGroup, ScopeLevel, TokenRole};
 
 use super::case::{Case, only};
 use crate::check::VALIDATOR;
-use crate::entities::{Type, parts};
+use crate::entities::{EntityKind, parts};
 use crate::groups::{EFFECT_GROUPS, groups_of};
-use crate::statement::Needs;
-use crate::{Caller, Mentions, Policy, Question, Rules, Verdict, Verdicts};
+use crate::statement::EvaluationNeeds;
+use crate::{AccessQuery, AttributeSet, Caller, Policy, Rules, Verdict, VerdictCache};
 
 fn ids<'a>(uids: impl Iterator<Item = &'a EntityUID>) -> BTreeSet<&'a str> {
     uids.map(|uid| parts(uid).1).collect()
@@ -30,13 +30,13 @@ fn the_schema_has_exactly_the_rights_with_their_groups_and_levels() {
 
     let actions = schema.action_entities().unwrap();
     for right in Right::ALL {
-        let uid = Type::Action.uid(right.as_str());
+        let uid = EntityKind::Action.uid(right.as_str());
         let Dereference::Data(action) = actions.entity(&uid) else { panic!("{right}") };
         assert_eq!(ids(action.ancestors()), groups_of(*right).collect(), "{right}");
 
         let action = schema.get_action_id(&uid).unwrap();
-        let resources: Vec<_> = action.resources().map(Type::of).collect();
-        let is_there = |level: &Level| resources.contains(&Some(Type::Resource(*level)));
+        let resources: Vec<_> = action.resources().map(EntityKind::from_cedar).collect();
+        let is_there = |level: &ScopeLevel| resources.contains(&Some(EntityKind::Resource(*level)));
         assert!(right.levels().iter().all(is_there), "{right}");
         assert_eq!((resources.len(), action.principals().count()), (right.levels().len(), 3));
     }
@@ -48,9 +48,9 @@ fn the_request_of_every_right_fits_the_schema() {
     for right in Right::ALL {
         for level in right.levels() {
             (case.right, case.level) = (*right, *level);
-            let question = case.question();
-            let world = question.world(Needs::default());
-            let request = question.request(&world, Mentions::WHOLE_CONTEXT);
+            let query = case.query();
+            let entities = query.entities(EvaluationNeeds::default());
+            let request = query.request(&entities, AttributeSet::WHOLE_CONTEXT);
             let fits = VALIDATOR.schema().validate_request(&request, Extensions::all_available());
             assert!(fits.is_ok(), "{right}: {fits:?}");
         }
@@ -58,11 +58,12 @@ fn the_request_of_every_right_fits_the_schema() {
 }
 
 #[test]
-fn the_templates_give_what_the_roles_have() {
+fn role_templates_match_the_role_table() {
     let mut case = Case::new();
     for role in TokenRole::ALL {
         for right in Right::ALL {
-            (case.held[0], case.right, case.level) = (only(*role), *right, right.levels()[0]);
+            (case.direct_roles[0], case.right, case.level) =
+                (only(*role), *right, right.levels()[0]);
             // `verdict` also checks the result against Cedar's evaluation of the role's template.
             assert_eq!(case.verdict().is_allowed, role.has(*right), "{role} {right}");
         }
@@ -70,7 +71,7 @@ fn the_templates_give_what_the_roles_have() {
 }
 
 #[test]
-fn all_of_it_can_be_shared_between_threads() {
+fn public_types_are_send_and_sync() {
     fn shared<T: Send + Sync>() {}
-    shared::<(Policy, Rules, Caller, Question<'_>, Verdict, Verdicts)>();
+    shared::<(Policy, Rules, Caller, AccessQuery<'_>, Verdict, VerdictCache)>();
 }

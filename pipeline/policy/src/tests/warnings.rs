@@ -1,13 +1,13 @@
 //! Tests of the policy lint warnings that need no cluster state.
 
-use model_types::{Level, Name};
+use model_types::{Name, ScopeLevel};
 
 use super::case::scope;
 use crate::groups::EFFECT_GROUPS;
 use crate::{Policy, check, lint};
 
 fn valid(text: &str) -> Policy {
-    let scope = scope(Level::Namespace);
+    let scope = scope(ScopeLevel::Namespace);
     check(&scope, text).unwrap_or_else(|faults| panic!("{text}: {faults:?}"));
     Policy::parse(scope, Name::new("p").unwrap(), text)
 }

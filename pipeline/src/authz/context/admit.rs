@@ -2,58 +2,67 @@
 
 use model::view;
 use model_types::{Action, Namespace, Right, Scope};
-use policy::{Context, Effect, Mentions, Statement};
+use policy::{AttributeSet, Context, Effect, Statement};
 
-use super::{Ruling, Sight, check_namespace};
-use crate::{Error, Place};
+use super::{AuthorizationContext, CheckResults, check_namespace};
+use crate::{Error, RequestTarget};
 
-impl Sight<'_> {
+impl AuthorizationContext<'_> {
     /// Runs `read` if the caller has the request's permission. `aad` holds the AAD of each batch
     /// item.
     ///
     /// If the answer depends on the individual items, `read` runs provisionally. Unless it
     /// authorizes at least one item, its result is replaced by `Forbidden`.
-    pub(crate) fn admit<T>(
+    pub(crate) fn authorize_request<T>(
         &mut self,
         aad: &[&[u8]],
-        look: impl FnOnce(&Self) -> Result<T, Error>,
+        read: impl FnOnce(&Self) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let Some(right) = self.invocation.action.right() else { return look(self) };
-        if self.invocation.about.place == Place::Widest && !self.may(right, &Scope::Cluster)? {
-            self.site = self.site_of(&Scope::Namespace(self.invocation.namespace.clone()))?;
-            self.ruling =
-                Ruling { roles: self.site.roles_of(&self.caller), ..Ruling::default() }.into();
+        let Some(right) = self.request.action.right() else { return read(self) };
+        if self.request.attributes.place == RequestTarget::Widest
+            && !self.is_allowed(right, &Scope::Cluster)?
+        {
+            self.resource =
+                self.load_resource(&Scope::Namespace(self.request.namespace.clone()))?;
+            self.checks = CheckResults {
+                roles: self.resource.roles_of(&self.caller),
+                ..CheckResults::default()
+            }
+            .into();
         }
-        let is_certain = if self.invocation.action == Action::DecryptAny {
+        let is_certain = if self.request.action == Action::DecryptAny {
             self.may_decrypt_something()?
         } else {
             self.permits_an_item(right, aad)?
         };
         if is_certain {
-            check_namespace(&self.site, right)?;
-            return look(self);
+            check_namespace(&self.resource, right)?;
+            return read(self);
         }
-        let found = look(self);
-        if self.ruling.borrow().last_permitted.is_some() { found } else { Err(Error::Forbidden) }
+        let found = read(self);
+        if self.checks.borrow().last_permitted.is_some() { found } else { Err(Error::Forbidden) }
     }
 
     /// Returns `true` if at least one batch item is allowed, and `false` if that depends on a key
     /// version that is not known yet.
     fn permits_an_item(&self, right: Right, aad: &[&[u8]]) -> Result<bool, Error> {
-        let version = self.site.key.as_ref().map_or(0, |key| key.primary.0);
-        let mut mentions = Mentions::default();
+        let version = self.resource.key.as_ref().map_or(0, |key| key.primary.0);
+        let mut mentions = AttributeSet::default();
         for aad in aad.iter().copied().chain(aad.is_empty().then_some(&[][..])) {
             let is_allowed;
-            (is_allowed, mentions) =
-                self.judge(&self.site, right, Context { aad, version, ..self.context() })?;
+            (is_allowed, mentions) = self.evaluate(
+                &self.resource,
+                right,
+                Context { aad, version, ..self.policy_context() },
+            )?;
             if is_allowed {
                 return Ok(true);
             }
-            if !mentions.intersects(Mentions::AAD) {
+            if !mentions.intersects(AttributeSet::AAD) {
                 break;
             }
         }
-        if mentions.intersects(Mentions::VERSION) && self.site.key.is_some() {
+        if mentions.intersects(AttributeSet::VERSION) && self.resource.key.is_some() {
             Ok(false)
         } else {
             Err(Error::Forbidden)
@@ -63,17 +72,19 @@ impl Sight<'_> {
     /// For a decrypt request without a key name: whether a role or policy could allow some key.
     /// Other callers get `Forbidden`, the same as for a namespace that does not exist.
     fn may_decrypt_something(&self) -> Result<bool, Error> {
-        let (caller, namespace) = (&self.caller, &self.invocation.namespace);
+        let (caller, namespace) = (&self.caller, &self.request.namespace);
         let could = |it: &Statement| {
-            it.effect() == Effect::Permit && it.has(Right::Decrypt) && it.is_about(&caller.subject)
+            it.effect() == Effect::Permit
+                && it.matches_action(Right::Decrypt)
+                && it.matches_principal(&caller.subject)
         };
-        if self.site.roles_of(caller).iter().any(|role| role.has(Right::Decrypt))
-            || self.site.policies().flat_map(|policy| policy.statements()).any(could)
+        if self.resource.roles_of(caller).iter().any(|role| role.has(Right::Decrypt))
+            || self.resource.policies().flat_map(|policy| policy.statements()).any(could)
         {
             return Ok(true);
         }
         // This read need not be in the read set, because it only selects which error is returned.
-        if !view::has_key_policies(&self.view.covered(), namespace)? {
+        if !view::has_key_policies(&self.view.untracked(), namespace)? {
             return Err(Error::Forbidden);
         }
         Ok(*namespace == Namespace::DEFAULT

@@ -16,20 +16,20 @@ use crate::Credential;
 
 /// The kinds of test callers. Each gets the roles `user` and `officer` in the namespace `team`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(super) enum Who {
+pub(super) enum CallerKind {
     Token = 1,
     Child,
     /// A login session that gets its roles through a group.
     Session,
     /// A caller who presents an identity provider's credential directly, without logging in.
-    Vouched,
+    External,
     Machine,
 }
 
 pub(super) const MACHINE: MachineId = MachineId([9; 16]);
 pub(super) const SECRET: TokenId = TokenId([10; 16]);
 /// The lifetime of every test credential.
-pub(super) const LIFE: Span = Span(2_000);
+pub(super) const CREDENTIAL_TTL: Span = Span(2_000);
 const NODE: NodeId = NodeId(1);
 
 #[derive(Clone)]
@@ -39,9 +39,9 @@ pub(super) struct World {
     pub(super) now: Time,
 }
 
-impl Who {
+impl CallerKind {
     pub(super) const ALL: [Self; 5] =
-        [Self::Token, Self::Child, Self::Session, Self::Vouched, Self::Machine];
+        [Self::Token, Self::Child, Self::Session, Self::External, Self::Machine];
 
     pub(super) fn token(self) -> TokenId {
         TokenId([self as u8; 16])
@@ -55,7 +55,7 @@ impl Who {
         match self {
             Self::Token | Self::Child => Principal::Token(self.token()),
             Self::Session => Principal::User(name("idp"), "one".into()),
-            Self::Vouched => Principal::User(name("idp"), "two".into()),
+            Self::External => Principal::User(name("idp"), "two".into()),
             Self::Machine => Principal::Machine(MACHINE),
         }
     }
@@ -69,8 +69,12 @@ pub(super) fn namespace(text: &str) -> Namespace {
     Namespace::new(text).unwrap()
 }
 
-pub(super) fn target(key: &str) -> Target {
-    Target { namespace: namespace("team"), name: KeyName::new(key).unwrap(), revision: None }
+pub(super) fn target(key: &str) -> KeyChangeTarget {
+    KeyChangeTarget {
+        namespace: namespace("team"),
+        name: KeyName::new(key).unwrap(),
+        revision: None,
+    }
 }
 
 pub(super) fn issuer_key(number: u8) -> JwtKey {
@@ -81,17 +85,17 @@ pub(super) fn issuer_key(number: u8) -> JwtKey {
 impl World {
     pub(super) fn new() -> Self {
         let mut world = Self { records: BTreeMap::new(), index: 0, now: Time(1_700_000_000_000) };
-        world.must(world.initialise());
-        world.must(SwitchFormat { to: ACCESS_FORMAT });
-        world.must(BeginAudit { name: "kms".into(), segment_level: 10 });
-        world.must(BeginAccess { minting: Minting::Within });
+        world.apply_ok(world.initialise());
+        world.apply_ok(SwitchFormat { to: ACCESS_FORMAT });
+        world.apply_ok(BeginAudit { name: "kms".into(), segment_level: 10 });
+        world.apply_ok(BeginAccess { minting: Minting::Within });
         for it in ["team", "other"] {
             let (labels, quotas) = Default::default();
-            world.must(CreateNamespace { name: namespace(it), labels, quotas });
+            world.apply_ok(CreateNamespace { name: namespace(it), labels, quotas });
         }
-        world.must(key(target("k"), 1));
-        world.must(key(target("second"), 2));
-        world.must(issuer());
+        world.apply_ok(key(target("k"), 1));
+        world.apply_ok(key(target("second"), 2));
+        world.apply_ok(issuer());
         world.make_callers();
         world
     }
@@ -120,9 +124,9 @@ impl World {
         u128::from(self.index).to_be_bytes()
     }
 
-    pub(super) fn credential(&self, who: Who) -> Credential {
+    pub(super) fn credential(&self, who: CallerKind) -> Credential {
         let issuer = view::issuer(&self.records, &name("idp")).unwrap();
-        let Some(issuer) = issuer.filter(|_| who == Who::Vouched) else {
+        let Some(issuer) = issuer.filter(|_| who == CallerKind::External) else {
             return Credential::Bearer { digest: who.digest() };
         };
         let began = view::token(&self.records, TokenId([99; 16])).unwrap().unwrap().created_at;
@@ -132,35 +136,35 @@ impl World {
             mfa: false,
             issued_at: began,
             valid_from: began,
-            valid_until: began.plus(LIFE),
-            session_until: began.plus(LIFE),
+            valid_until: began.plus(CREDENTIAL_TTL),
+            session_until: began.plus(CREDENTIAL_TTL),
         });
         let Issuer { name: issuer, revision, .. } = issuer;
         Credential::Reviewed { issuer, revision, digests: vec![who.digest()], identity }
     }
 
-    pub(super) fn binding(&self, holder: Holder, role: TokenRole, of: &str) -> Change {
+    pub(super) fn binding(&self, holder: RoleHolder, role: TokenRole, of: &str) -> Change {
         let (id, scope) = (BindingId(self.fresh_id()), Scope::Namespace(namespace(of)));
         CreateBinding { id, holder, role, scope }.into()
     }
 
     #[track_caller]
-    fn must(&mut self, change: impl Into<Change>) {
+    fn apply_ok(&mut self, change: impl Into<Change>) {
         self.run(Principal::Cluster, None, change.into()).unwrap();
     }
 
     fn make_callers(&mut self) {
         let (source, persons) = (Vec::new(), BTreeSet::new());
-        self.must(CreateMachine {
+        self.apply_ok(CreateMachine {
             id: MACHINE,
             namespace: namespace("team"),
             name: name("job"),
-            session_ttl: LIFE,
+            session_ttl: CREDENTIAL_TTL,
             source: source.clone(),
             persons: persons.clone(),
         });
-        let (id, machine, digest, ttl) = (SECRET, MACHINE, [10; 32], LIFE);
-        self.must(CreateSecret {
+        let (id, machine, digest, ttl) = (SECRET, MACHINE, [10; 32], CREDENTIAL_TTL);
+        self.apply_ok(CreateSecret {
             id,
             machine,
             digest,
@@ -170,16 +174,17 @@ impl World {
             persons,
             expected: None,
         });
-        let vouched = Vouched {
+        let vouched = SessionOrigin {
             issuer: name("idp"),
             configured: view::issuer(&self.records, &name("idp")).unwrap().unwrap().configured,
             key: Some(identity::fingerprint(&issuer_key(1))),
-            digests: vec![Who::Session.digest()],
+            digests: vec![CallerKind::Session.digest()],
             issued_at: self.now,
         };
-        for who in [Who::Token, Who::Child, Who::Session, Who::Machine] {
-            let is_machine = who == Who::Machine;
-            let session = (is_machine || who == Who::Session).then(|| Session {
+        for who in [CallerKind::Token, CallerKind::Child, CallerKind::Session, CallerKind::Machine]
+        {
+            let is_machine = who == CallerKind::Machine;
+            let session = (is_machine || who == CallerKind::Session).then(|| Session {
                 principal: who.principal(),
                 groups: vec!["ops".into()],
                 method: if is_machine { AuthMethod::Machine } else { AuthMethod::Jwt },
@@ -187,27 +192,30 @@ impl World {
                 vouched: (!is_machine).then(|| vouched.clone()),
                 secret: is_machine.then_some(SECRET),
             });
-            let parents = (who == Who::Child).then_some(Who::Token.token()).into_iter().collect();
-            let (namespace, ttl) = (namespace("team"), Some(LIFE));
+            let parents = (who == CallerKind::Child)
+                .then_some(CallerKind::Token.token())
+                .into_iter()
+                .collect();
+            let (namespace, ttl) = (namespace("team"), Some(CREDENTIAL_TTL));
             let details = TokenDetails { namespace, parents, ttl, session, ..Default::default() };
             let (id, digest, roles) = (who.token(), who.digest(), BTreeSet::new());
-            self.must(IssueToken { id, name: "t".into(), digest, details, until: None, roles });
+            self.apply_ok(IssueToken { id, name: "t".into(), digest, details, until: None, roles });
         }
-        for who in Who::ALL {
-            let holder = if who == Who::Session {
-                Holder::Group(name("idp"), "ops".into())
+        for who in CallerKind::ALL {
+            let holder = if who == CallerKind::Session {
+                RoleHolder::Group(name("idp"), "ops".into())
             } else {
-                Holder::Principal(who.principal())
+                RoleHolder::Principal(who.principal())
             };
             for role in [TokenRole::User, TokenRole::Officer] {
-                self.must(self.binding(holder.clone(), role, "team"));
+                self.apply_ok(self.binding(holder.clone(), role, "team"));
             }
         }
     }
 
     fn initialise(&self) -> Initialise {
         let (statement, signatures, api_address, peer_address, shares, canary) = Default::default();
-        let authority = Target { namespace: Namespace::system(), ..target("ca") };
+        let authority = KeyChangeTarget { namespace: Namespace::system(), ..target("ca") };
         Initialise {
             cluster: ClusterId([1; 16]),
             lineage: Lineage([2; 16]),
@@ -221,7 +229,7 @@ impl World {
                 peer_address,
                 zone: None,
                 role: MemberRole::Voter,
-                standing: Standing::Admitted,
+                standing: MembershipState::Admitted,
                 joined_at: self.now,
             },
             epoch: NewEpoch { epoch: Epoch(1), kek: KekId([3; 16]), shares, canary, made_by: NODE },
@@ -239,7 +247,7 @@ impl World {
     }
 }
 
-fn key(Target { namespace, name, .. }: Target, number: u8) -> CreateKey {
+fn key(KeyChangeTarget { namespace, name, .. }: KeyChangeTarget, number: u8) -> CreateKey {
     let (description, labels, rotation_period, traits, deletion_protection) = Default::default();
     CreateKey {
         namespace,
@@ -252,14 +260,14 @@ fn key(Target { namespace, name, .. }: Target, number: u8) -> CreateKey {
         rotation_period,
         traits,
         deletion_protection,
-        wrapped: Wrapped { epoch: Epoch(1), blob: vec![7; 60] },
+        wrapped: WrappedMaterial { epoch: Epoch(1), blob: vec![7; 60] },
     }
 }
 
 fn issuer() -> PutIssuer {
     let (url, audiences, algorithms, subject_claim, groups_claim, mfa_amr, mfa_acr) =
         Default::default();
-    let max_age = LIFE;
+    let max_age = CREDENTIAL_TTL;
     let rules = JwtRules {
         url,
         audiences,
@@ -275,7 +283,7 @@ fn issuer() -> PutIssuer {
         kind: IssuerKind::Jwt,
         subject_type: SubjectType::User,
         patterns: BTreeMap::new(),
-        vouches: Vouches::Jwts(Box::new(jwts)),
+        vouches: CredentialRules::Jwts(Box::new(jwts)),
     };
     PutIssuer {
         name: name("idp"),

@@ -13,15 +13,15 @@ use std::time::Duration;
 
 use wal::fault::{Random, Unsynced};
 
-use self::check::{Checked, ensure};
-use self::history::{Run, history};
-use self::node::{Node, config};
-use self::reference::Reference;
+use self::check::{CrashChecker, ensure};
+use self::history::{HistoryRunner, history};
+use self::node::{NodeStorage, config};
+use self::reference::ReferenceRun;
 use super::simulated_disk::{CrashImage, SimulatedDisk, SkippedSync};
 use super::{scratch, size};
 use crate::config::Config;
 use crate::error::OpenError;
-use crate::fatal::Fatal;
+use crate::fatal::FatalSignal;
 use crate::recovery;
 
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl Tally {
 
 /// Returns the crash outcomes to test: whether unsynced writes are lost, kept or torn, in this
 /// crate's files and in sled's.
-fn survivals(crash: u64) -> [(Unsynced, Unsynced); 6] {
+fn crash_outcomes(crash: u64) -> [(Unsynced, Unsynced); 6] {
     use Unsynced::{Kept, Lost, Torn};
     [
         (Lost, Lost),
@@ -71,14 +71,14 @@ fn survivals(crash: u64) -> [(Unsynced, Unsynced); 6] {
 
 /// Runs a workload until file operation number `crash`, then checks recovery from each possible
 /// disk image.
-async fn crash_at(reference: &Reference, seed: u64, crash: u64) -> Tally {
+async fn crash_at(reference: &ReferenceRun, seed: u64, crash: u64) -> Tally {
     let root = scratch();
     let disk = SimulatedDisk::new(root.path());
     crash_on(reference, (&disk, root.path()), seed, crash).await
 }
 
 async fn crash_on(
-    reference: &Reference,
+    reference: &ReferenceRun,
     (disk, root): (&SimulatedDisk, &Path),
     seed: u64,
     crash: u64,
@@ -86,19 +86,19 @@ async fn crash_on(
     let mut tally = Tally::default();
     disk.files.crash_at(crash);
     let idle = if seed.is_multiple_of(2) { Duration::ZERO } else { Duration::from_hours(1) };
-    let mut run = Run::new(reference, config(disk, root, idle));
-    run.all(&history(seed)).await;
+    let mut run = HistoryRunner::new(reference, config(disk, root, idle));
+    run.run_all(&history(seed)).await;
     let image = disk.image();
-    let Run { node, acknowledged, requested, step, .. } = run;
+    let HistoryRunner { node, acknowledged, requested, step, .. } = run;
     if let Some(node) = node {
         node.abandon();
     }
-    if !disk.files.stopped() {
+    if !disk.files.has_crashed() {
         return tally;
     }
     *tally.crashes.entry(step.name()).or_default() += 1;
-    let checked = Checked { reference, acknowledged: &acknowledged, requested: &requested };
-    for (ours, sleds) in survivals(crash) {
+    let checked = CrashChecker { reference, acknowledged: &acknowledged, requested: &requested };
+    for (ours, sleds) in crash_outcomes(crash) {
         let replay =
             format!("SWEEP_SEED={seed} SWEEP_CRASH={crash} ({step:?}, {ours:?}, {sleds:?})");
         if let Err(why) = start(&checked, &image, (ours, sleds), crash, &mut tally).await {
@@ -111,7 +111,7 @@ async fn crash_on(
 /// Checks recovery from one crash image, first uninterrupted and then with a second crash during
 /// recovery.
 async fn start(
-    checked: &Checked<'_>,
+    checked: &CrashChecker<'_>,
     image: &CrashImage,
     (ours, sleds): (Unsynced, Unsynced),
     seed: u64,
@@ -151,18 +151,18 @@ async fn start(
 /// Whether a crash during creation left no replica. It must leave a complete replica or none, and a
 /// new replica in the same directory must not inherit any data.
 fn is_absent(config: &Config) -> Result<bool, String> {
-    match recovery::open(config, &Fatal::new(), &recovery::no_peers) {
+    match recovery::open(config, &FatalSignal::new(), &recovery::no_peers) {
         Err(OpenError::Absent(_)) => {}
         Err(error) => return Err(format!("a replica that is half there: {error}")),
         Ok(opened) => {
-            Node::of(opened, config).abandon();
+            NodeStorage::new(opened, config).abandon();
             return Ok(false);
         }
     }
     // Creating a new replica here usually fails, because the directory is not empty.
-    if let Ok(made) = recovery::create(config, &Fatal::new()) {
-        let node = Node::of(made, config);
-        let fresh = node.store.note().applied.is_none() && node.wal.state().vote.is_none();
+    if let Ok(made) = recovery::create(config, &FatalSignal::new()) {
+        let node = NodeStorage::new(made, config);
+        let fresh = node.store.meta().applied.is_none() && node.wal.state().vote.is_none();
         node.abandon();
         ensure(fresh, || "it was made over another one".into())?;
     }
@@ -172,19 +172,19 @@ fn is_absent(config: &Config) -> Result<bool, String> {
 /// Crashes at every file operation while a corrupt state is quarantined and rebuilt. The next
 /// startup must resume the rebuild, and not count it as a second corruption.
 #[test]
-fn a_crash_while_a_damaged_state_is_rebuilt_is_no_second_damage() {
+fn crash_during_rebuild_is_not_a_second_corruption() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.expect("a runtime");
     let hour = Duration::from_hours(1);
     runtime.block_on(async {
-        let reference = Reference::make().await;
+        let reference = ReferenceRun::make().await;
         let root = scratch();
         let disk = SimulatedDisk::new(root.path());
-        let mut run = Run::new(&reference, config(&disk, root.path(), hour));
-        run.all(&history(0)).await;
+        let mut run = HistoryRunner::new(&reference, config(&disk, root.path(), hour));
+        run.run_all(&history(0)).await;
         run.node.take().expect("it ran to its end").close().await.expect("it is closed");
         let image = disk.image();
-        let checked = Checked {
+        let checked = CrashChecker {
             reference: &reference,
             acknowledged: &run.acknowledged,
             requested: &run.requested,
@@ -200,12 +200,12 @@ fn a_crash_while_a_damaged_state_is_rebuilt_is_no_second_damage() {
             let disk = damaged(root.path());
             disk.files.crash_at(crash);
             let stopped = checked.check(&config(&disk, root.path(), hour)).await;
-            if !disk.files.stopped() {
+            if !disk.files.has_crashed() {
                 assert!(stopped.expect("it is rebuilt").quarantined.is_some());
                 break;
             }
             let left = disk.image();
-            for (ours, sleds) in survivals(crash) {
+            for (ours, sleds) in crash_outcomes(crash) {
                 let root = scratch();
                 let disk = left.after(ours, sleds, root.path());
                 let again = checked.check(&config(&disk, root.path(), hour)).await;
@@ -240,25 +240,25 @@ fn a_crash_while_a_replica_is_seeded_leaves_all_of_it_or_none() {
             right = Some(seeded.expect("it is seeded"));
             continue;
         }
-        if !disk.files.stopped() {
+        if !disk.files.has_crashed() {
             assert_eq!(seeded.ok(), right);
             break;
         }
         assert!(seeded.is_err(), "it went on after a crash at {crash}");
         let image = disk.image();
-        for (ours, sleds) in survivals(crash) {
+        for (ours, sleds) in crash_outcomes(crash) {
             let root = scratch();
             let disk = image.after(ours, sleds, root.path());
             let config = config(&disk, root.path(), hour);
-            match recovery::open(&config, &Fatal::new(), &recovery::no_peers) {
+            match recovery::open(&config, &FatalSignal::new(), &recovery::no_peers) {
                 Err(OpenError::Absent(_)) => {}
                 Err(error) => panic!("crash at {crash}, {ours:?}, {sleds:?}: {error}"),
                 Ok(opened) => {
-                    let node = Node::of(opened, &config);
-                    let note = node.store.note();
-                    assert_eq!(note.index(), at.1);
+                    let node = NodeStorage::new(opened, &config);
+                    let state_meta = node.store.meta();
+                    assert_eq!(state_meta.index(), at.1);
                     assert_eq!(
-                        Some(note.digest.to_hex()),
+                        Some(state_meta.digest.to_hex()),
                         right.as_ref().map(|r| r.digest.clone())
                     );
                     node.abandon();
@@ -279,14 +279,14 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
     let only = std::env::var("SWEEP_SEED").is_ok().then(|| size("SWEEP_SEED", 0));
     let runtime =
         || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let reference = runtime().block_on(Reference::make());
+    let reference = runtime().block_on(ReferenceRun::make());
     let mut points = Vec::new();
     for seed in only.map_or(0..histories, |seed| seed..seed + 1) {
         let root = scratch();
         let disk = SimulatedDisk::new(root.path());
         let config = config(&disk, root.path(), Duration::from_hours(1));
-        let mut run = Run::new(&reference, config);
-        runtime().block_on(run.all(&history(seed)));
+        let mut run = HistoryRunner::new(&reference, config);
+        runtime().block_on(run.run_all(&history(seed)));
         assert_eq!(run.acknowledged, run.requested, "history {seed} runs to its end");
         let operations = disk.files.operations();
         points.extend(
@@ -338,7 +338,7 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
 
 /// How the crash test detects a deliberately skipped fsync.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Found {
+enum SkippedSyncEffect {
     /// Acknowledged data is lost, or the replica fails to start.
     Loss,
     /// The state is rebuilt, and nothing is lost.
@@ -347,31 +347,31 @@ enum Found {
 
 /// The fsyncs to skip, one at a time, to show that the crash test would catch a missing fsync in
 /// the code.
-const SKIPPED_SYNCS: [(SkippedSync, Found); 10] = [
+const SKIPPED_SYNCS: [(SkippedSync, SkippedSyncEffect); 10] = [
     // Skip syncing the log before entries are acknowledged.
-    (SkippedSync::Bytes("log/"), Found::Loss),
+    (SkippedSync::Bytes("log/"), SkippedSyncEffect::Loss),
     // Skip syncing the tail marker, which holds the vote and the log's durable position.
-    (SkippedSync::Bytes("log/tail"), Found::Loss),
+    (SkippedSync::Bytes("log/tail"), SkippedSyncEffect::Loss),
     // Skip syncing the log directory after a segment file is renamed.
-    (SkippedSync::Names("log"), Found::Loss),
+    (SkippedSync::Names("log"), SkippedSyncEffect::Loss),
     // Skip syncing a snapshot's contents or directory entry before the log is purged.
-    (SkippedSync::Bytes("snapshots/"), Found::Loss),
-    (SkippedSync::Names("snapshots"), Found::Loss),
+    (SkippedSync::Bytes("snapshots/"), SkippedSyncEffect::Loss),
+    (SkippedSync::Names("snapshots"), SkippedSyncEffect::Loss),
     // Skip syncing the audit files before the applied index becomes durable.
-    (SkippedSync::Bytes("audit/"), Found::Loss),
-    (SkippedSync::Names("audit"), Found::Loss),
+    (SkippedSync::Bytes("audit/"), SkippedSyncEffect::Loss),
+    (SkippedSync::Names("audit"), SkippedSyncEffect::Loss),
     // Skip syncing the `CURRENT` file or its directory. The state can be rebuilt without it.
-    (SkippedSync::Bytes("state/"), Found::Rebuild),
-    (SkippedSync::Names("state"), Found::Rebuild),
+    (SkippedSync::Bytes("state/"), SkippedSyncEffect::Rebuild),
+    (SkippedSync::Names("state"), SkippedSyncEffect::Rebuild),
     // Skip syncing sled's files when the state is flushed.
-    (SkippedSync::Sled, Found::Rebuild),
+    (SkippedSync::SledDirs, SkippedSyncEffect::Rebuild),
 ];
 
 #[test]
-fn a_sync_that_is_left_out_is_found() {
+fn skipped_sync_is_detected() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.expect("a runtime");
-    let reference = runtime.block_on(Reference::make());
+    let reference = runtime.block_on(ReferenceRun::make());
     for (skipped, expected) in SKIPPED_SYNCS {
         let (mut points, mut found) = (0, None);
         'search: for seed in 0..8 {
@@ -385,11 +385,11 @@ fn a_sync_that_is_left_out_is_found() {
                 }
                 points += 1;
                 if let Some(failure) = tally.failures.into_iter().next() {
-                    found = Some((Found::Loss, failure));
+                    found = Some((SkippedSyncEffect::Loss, failure));
                     break 'search;
                 }
-                if expected == Found::Rebuild && tally.quarantined > 0 {
-                    found = Some((Found::Rebuild, String::new()));
+                if expected == SkippedSyncEffect::Rebuild && tally.quarantined > 0 {
+                    found = Some((SkippedSyncEffect::Rebuild, String::new()));
                     break 'search;
                 }
             }

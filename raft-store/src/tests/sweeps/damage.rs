@@ -15,12 +15,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use wal::fault::Random;
 
-use self::case::{Case, Damage, Verdict};
-use self::fixture::Scene;
+use self::case::{CorruptionCase, CorruptionKind, Verdict};
+use self::fixture::CorruptionFixture;
 use super::size;
 
 #[derive(Clone, Debug, Default)]
-struct Row {
+struct VerdictCounts {
     intact: u64,
     repaired: u64,
     refused: u64,
@@ -29,21 +29,21 @@ struct Row {
     hung: u64,
 }
 
-impl Row {
+impl VerdictCounts {
     fn count(&mut self, verdict: &Verdict) {
         *match verdict {
             Verdict::Intact => &mut self.intact,
             Verdict::Repaired(_) => &mut self.repaired,
             Verdict::Refused(_) => &mut self.refused,
             Verdict::Wrong(_) => &mut self.wrong,
-            Verdict::Forgot => &mut self.forgot,
+            Verdict::LostPromise => &mut self.forgot,
             Verdict::Hung => &mut self.hung,
         } += 1;
     }
 }
 
-impl AddAssign<&Row> for Row {
-    fn add_assign(&mut self, other: &Row) {
+impl AddAssign<&VerdictCounts> for VerdictCounts {
+    fn add_assign(&mut self, other: &VerdictCounts) {
         self.intact += other.intact;
         self.repaired += other.repaired;
         self.refused += other.refused;
@@ -53,12 +53,16 @@ impl AddAssign<&Row> for Row {
     }
 }
 
-type Judged = Vec<(Case, Verdict)>;
+type CaseResults = Vec<(CorruptionCase, Verdict)>;
 
 /// Samples every `stride`-th case, and at least one, per file kind and corruption type. Returns the
 /// part assigned to test cluster number `cluster`.
-fn sample(cases: Vec<Case>, stride: u64, (cluster, clusters): (u64, u64)) -> Vec<Case> {
-    let mut groups: BTreeMap<_, Vec<Case>> = BTreeMap::new();
+fn sample(
+    cases: Vec<CorruptionCase>,
+    stride: u64,
+    (cluster, clusters): (u64, u64),
+) -> Vec<CorruptionCase> {
+    let mut groups: BTreeMap<_, Vec<CorruptionCase>> = BTreeMap::new();
     for case in cases {
         groups.entry((case.kind, case.damage)).or_default().push(case);
     }
@@ -75,36 +79,36 @@ fn sample(cases: Vec<Case>, stride: u64, (cluster, clusters): (u64, u64)) -> Vec
 }
 
 /// Runs the corruption cases assigned to one of the parallel test clusters.
-async fn share(cluster: u64, clusters: u64, stride: u64, done: &AtomicU64) -> Judged {
-    let mut scene = Scene::set().await;
+async fn run_shard(cluster: u64, clusters: u64, stride: u64, done: &AtomicU64) -> CaseResults {
+    let mut fixture = CorruptionFixture::new().await;
     // As a control, uncorrupted files must be reported as intact before and after the cases.
-    scene.restore();
-    assert_eq!(scene.start().await, Verdict::Intact);
-    let mut cases = scene.cases();
+    fixture.restore();
+    assert_eq!(fixture.start().await, Verdict::Intact);
+    let mut cases = fixture.cases();
     if let Ok(only) = std::env::var("SWEEP_KIND") {
         cases.retain(|case| case.kind == only);
     }
     let cases = sample(cases, stride, (cluster, clusters));
     let total = cases.len() as u64 * clusters;
-    let mut judged = Vec::new();
+    let mut results = Vec::new();
     for case in cases {
-        let verdict = scene.judge(&case).await;
-        judged.push((case, verdict));
+        let verdict = fixture.run_case(&case).await;
+        results.push((case, verdict));
         let done = done.fetch_add(1, Ordering::Relaxed) + 1;
         if done.is_multiple_of(100) {
             println!("{done} of about {total}");
         }
     }
-    scene.restore();
-    assert_eq!(scene.start().await, Verdict::Intact);
-    judged
+    fixture.restore();
+    assert_eq!(fixture.start().await, Verdict::Intact);
+    results
 }
 
 #[test]
-fn damage_is_repaired_or_refused_and_never_believed() {
+fn corruption_is_repaired_or_rejected() {
     let (stride, clusters) = (size("SWEEP_STRIDE", 30), size("SWEEP_HOUSES", 2));
     let done = AtomicU64::new(0);
-    let judged: Judged = std::thread::scope(|scope| {
+    let results: CaseResults = std::thread::scope(|scope| {
         let shares = (0..clusters).map(|cluster| {
             let done = &done;
             scope.spawn(move || {
@@ -112,17 +116,17 @@ fn damage_is_repaired_or_refused_and_never_believed() {
                     .worker_threads(1)
                     .enable_all()
                     .build();
-                runtime.expect("a runtime").block_on(share(cluster, clusters, stride, done))
+                runtime.expect("a runtime").block_on(run_shard(cluster, clusters, stride, done))
             })
         });
         let shares: Vec<_> = shares.collect();
         shares.into_iter().flat_map(|share| share.join().expect("no panic")).collect()
     });
-    report(&judged);
-    let failures: Vec<_> = judged
+    report(&results);
+    let failures: Vec<_> = results
         .iter()
         .filter(|(_, verdict)| {
-            matches!(verdict, Verdict::Wrong(_) | Verdict::Forgot | Verdict::Hung)
+            matches!(verdict, Verdict::Wrong(_) | Verdict::LostPromise | Verdict::Hung)
         })
         .map(|(case, verdict)| format!("{verdict:?}: {case:?}"))
         .collect();
@@ -132,22 +136,26 @@ fn damage_is_repaired_or_refused_and_never_believed() {
 /// Shows that the corruption test can fail: a rolled-back node that does not query its peers starts
 /// with acknowledged entries missing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_does_not_ask_the_others_forgets() {
-    let mut scene = Scene::set().await;
-    let case =
-        Case { kind: "the whole disk", damage: Damage::OlderCopy, path: PathBuf::new(), at: 0 };
-    let expected = crate::OpenError::WentBack { knows: String::new(), what: String::new() };
-    assert_eq!(scene.judge(&case).await, Verdict::Refused(fixture::name(&expected)));
-    scene.cluster.hide(true);
-    assert_eq!(scene.judge(&case).await, Verdict::Forgot);
+async fn rollback_goes_undetected_without_peers() {
+    let mut fixture = CorruptionFixture::new().await;
+    let case = CorruptionCase {
+        kind: "the whole disk",
+        damage: CorruptionKind::OlderCopy,
+        path: PathBuf::new(),
+        at: 0,
+    };
+    let expected = crate::OpenError::RolledBack { knows: String::new(), what: String::new() };
+    assert_eq!(fixture.run_case(&case).await, Verdict::Refused(fixture::name(&expected)));
+    fixture.cluster.hide_members(true);
+    assert_eq!(fixture.run_case(&case).await, Verdict::LostPromise);
 }
 
-fn report(judged: &Judged) {
-    let mut rows: BTreeMap<(&str, Damage), Row> = BTreeMap::new();
-    let mut sources: BTreeMap<(&str, Damage), BTreeMap<&str, u64>> = BTreeMap::new();
-    let mut all = Row::default();
-    for (case, verdict) in judged {
-        let mut row = Row::default();
+fn report(results: &CaseResults) {
+    let mut rows: BTreeMap<(&str, CorruptionKind), VerdictCounts> = BTreeMap::new();
+    let mut sources: BTreeMap<(&str, CorruptionKind), BTreeMap<&str, u64>> = BTreeMap::new();
+    let mut all = VerdictCounts::default();
+    for (case, verdict) in results {
+        let mut row = VerdictCounts::default();
         row.count(verdict);
         all += &row;
         *rows.entry((case.kind, case.damage)).or_default() += &row;
@@ -156,16 +164,16 @@ fn report(judged: &Judged) {
         }
     }
     for ((kind, damage), row) in &rows {
-        let Row { intact, repaired, refused, .. } = row;
+        let VerdictCounts { intact, repaired, refused: rejected, .. } = row;
         let sources = sources.remove(&(*kind, *damage)).unwrap_or_default();
         let sources: Vec<_> = sources.iter().map(|(how, count)| format!("{how} {count}")).collect();
         println!(
-            "FIGURE {kind}, {damage:?} = intact {intact}, repaired {repaired}, refused {refused} \
+            "FIGURE {kind}, {damage:?} = intact {intact}, repaired {repaired}, refused {rejected} \
              ({})",
             sources.join(", ")
         );
     }
-    println!("FIGURE damages = {}", judged.len());
+    println!("FIGURE damages = {}", results.len());
     println!("FIGURE intact = {}", all.intact);
     println!("FIGURE repaired = {}", all.repaired);
     println!("FIGURE refused = {}", all.refused);

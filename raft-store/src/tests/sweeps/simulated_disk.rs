@@ -22,13 +22,13 @@ const PAGE: usize = 4096;
 pub(super) const REPLICA: &str = "n1";
 
 /// The contents of the files in one sled directory, by relative path.
-type Tree = BTreeMap<PathBuf, Vec<u8>>;
+type DirContents = BTreeMap<PathBuf, Vec<u8>>;
 
 #[derive(Clone, Debug)]
 pub(super) struct SimulatedDisk {
     pub(super) files: FaultFiles,
     root: PathBuf,
-    sled: Arc<Mutex<Sled>>,
+    sled: Arc<Mutex<SledDirs>>,
     skipped: Option<SkippedSync>,
     /// Whether the simulated crash left sled's files with a mixture of synced and unsynced pages.
     pub(super) torn: bool,
@@ -42,7 +42,7 @@ pub(super) enum SkippedSync {
     /// Skips the fsync of this directory.
     Names(&'static str),
     /// Skips every fsync of a sled directory except the first.
-    Sled,
+    SledDirs,
 }
 
 impl SkippedSync {
@@ -65,14 +65,14 @@ fn within(inner: &Path) -> &Path {
 /// The durable contents of sled's directories, and the directory changes not yet synced. Paths are
 /// relative to the disk's root.
 #[derive(Clone, Debug, Default)]
-struct Sled {
-    durable: BTreeMap<PathBuf, Tree>,
-    unsynced: Vec<Naming>,
+struct SledDirs {
+    durable: BTreeMap<PathBuf, DirContents>,
+    unsynced: Vec<DirChange>,
 }
 
 #[derive(Clone, Debug)]
-enum Naming {
-    Make(PathBuf, Tree),
+enum DirChange {
+    Make(PathBuf, DirContents),
     Rename(PathBuf, PathBuf),
     Remove(PathBuf),
 }
@@ -81,8 +81,8 @@ enum Naming {
 pub(super) struct CrashImage {
     files: FaultFiles,
     /// sled's files including unsynced writes, as a process kill would leave them.
-    live: BTreeMap<PathBuf, Tree>,
-    sled: Sled,
+    live: BTreeMap<PathBuf, DirContents>,
+    sled: SledDirs,
 }
 
 impl SimulatedDisk {
@@ -106,7 +106,7 @@ impl SimulatedDisk {
         CrashImage { files: self.files.clone(), live: self.live(), sled: self.sled().clone() }
     }
 
-    fn live(&self) -> BTreeMap<PathBuf, Tree> {
+    fn live(&self) -> BTreeMap<PathBuf, DirContents> {
         let with_tree = |dir: PathBuf| {
             let tree = tree(&self.root.join(&dir));
             (dir, tree)
@@ -131,7 +131,7 @@ impl SimulatedDisk {
         while let Some(dir) = open.pop() {
             for entry in fs::read_dir(self.root.join(&dir)).into_iter().flatten().flatten() {
                 let path = dir.join(entry.file_name());
-                if is_sleds(&path) {
+                if is_sled_path(&path) {
                     found.push(path);
                 } else if entry.path().is_dir() {
                     open.push(path);
@@ -152,12 +152,12 @@ impl SimulatedDisk {
 
     fn skipping_syncs(&self, path: &Path, file: Arc<dyn DataFile>) -> Arc<dyn DataFile> {
         if self.skipped.is_some_and(|skipped| skipped.skips_bytes(&self.inner(path))) {
-            return Arc::new(Unsyncable { file, files: self.files.clone() });
+            return Arc::new(NoSyncFile { file, files: self.files.clone() });
         }
         file
     }
 
-    fn sled(&self) -> MutexGuard<'_, Sled> {
+    fn sled(&self) -> MutexGuard<'_, SledDirs> {
         self.sled.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -183,7 +183,7 @@ impl CrashImage {
             }
         }
         let torn = found != self.sled.durable && found != self.live;
-        let sled = Sled { durable: found, unsynced: Vec::new() };
+        let sled = SledDirs { durable: found, unsynced: Vec::new() };
         SimulatedDisk {
             skipped: None,
             torn,
@@ -195,16 +195,16 @@ impl CrashImage {
 
     /// Simulates torn writes by randomly keeping or dropping each unsynced page and directory entry
     /// of sled.
-    fn torn(&self, seed: u64) -> BTreeMap<PathBuf, Tree> {
+    fn torn(&self, seed: u64) -> BTreeMap<PathBuf, DirContents> {
         let mut coin = Random(seed);
         let mut found = self.sled.durable.clone();
-        for naming in &self.sled.unsynced {
+        for change in &self.sled.unsynced {
             if coin.below(2) == 0 {
                 break;
             }
-            naming.apply(&mut found);
+            change.apply(&mut found);
         }
-        let empty = Tree::new();
+        let empty = DirContents::new();
         for (dir, before) in &mut found {
             for (name, now) in self.live.get(dir).unwrap_or(&empty) {
                 let Some(durable) = before.get_mut(name) else {
@@ -228,8 +228,8 @@ impl CrashImage {
     }
 }
 
-impl Naming {
-    fn apply(&self, dirs: &mut BTreeMap<PathBuf, Tree>) {
+impl DirChange {
+    fn apply(&self, dirs: &mut BTreeMap<PathBuf, DirContents>) {
         match self {
             Self::Make(dir, tree) => {
                 dirs.insert(dir.clone(), tree.clone());
@@ -261,17 +261,17 @@ impl Files for SimulatedDisk {
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
-        if is_sleds(&self.inner(dir)) {
+        if is_sled_path(&self.inner(dir)) {
             return wal::RealFiles.list(dir);
         }
         let mut names = self.files.list(&self.ours(dir))?;
-        let sleds = |name: &String| is_sleds(Path::new(name));
+        let sleds = |name: &String| is_sled_path(Path::new(name));
         names.extend(wal::RealFiles.list(dir).unwrap_or_default().into_iter().filter(sleds));
         Ok(names)
     }
 
     fn open(&self, path: &Path) -> io::Result<Arc<dyn DataFile>> {
-        if is_sleds(&self.inner(path)) {
+        if is_sled_path(&self.inner(path)) {
             let file = wal::RealFiles.open(path)?;
             return Ok(Arc::new(SledFile { file, files: self.files.clone() }));
         }
@@ -283,56 +283,56 @@ impl Files for SimulatedDisk {
     }
 
     fn rename(&self, source: &Path, target: &Path) -> io::Result<()> {
-        if !is_sleds(&self.inner(source)) {
+        if !is_sled_path(&self.inner(source)) {
             return self.files.rename(&self.ours(source), &self.ours(target));
         }
-        self.files.elsewhere(Operation::Rename, || {
+        self.files.run_external(Operation::Rename, || {
             fs::rename(source, target)?;
-            let naming = Naming::Rename(self.inner(source), self.inner(target));
-            self.sled().unsynced.push(naming);
+            let change = DirChange::Rename(self.inner(source), self.inner(target));
+            self.sled().unsynced.push(change);
             Ok(())
         })
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
-        if is_sleds(&self.inner(path)) {
-            return self.files.elsewhere(Operation::Remove, || fs::remove_file(path));
+        if is_sled_path(&self.inner(path)) {
+            return self.files.run_external(Operation::Remove, || fs::remove_file(path));
         }
         self.files.remove(&self.ours(path))
     }
 
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()> {
-        if !is_sleds(&self.inner(dir)) {
+        if !is_sled_path(&self.inner(dir)) {
             return self.files.remove_dir_all(&self.ours(dir));
         }
-        self.files.elsewhere(Operation::Remove, || {
+        self.files.run_external(Operation::Remove, || {
             fs::remove_dir_all(dir)?;
-            self.sled().unsynced.push(Naming::Remove(self.inner(dir)));
+            self.sled().unsynced.push(DirChange::Remove(self.inner(dir)));
             Ok(())
         })
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
         let inner = self.inner(dir);
-        if !is_sleds(&inner) {
+        if !is_sled_path(&inner) {
             if self.skipped.is_some_and(|skipped| skipped.skips_names(&inner)) {
-                return self.files.elsewhere(Operation::SyncDir, || Ok(()));
+                return self.files.run_external(Operation::SyncDir, || Ok(()));
             }
             self.files.sync_dir(&self.ours(dir))?;
             let mut sled = self.sled();
-            let Sled { durable, unsynced } = &mut *sled;
-            for naming in unsynced.extract_if(.., |naming| naming.is_in(&inner)) {
-                naming.apply(durable);
+            let SledDirs { durable, unsynced } = &mut *sled;
+            for change in unsynced.extract_if(.., |change| change.is_in(&inner)) {
+                change.apply(durable);
             }
             return Ok(());
         }
-        self.files.elsewhere(Operation::SyncDir, || {
+        self.files.run_external(Operation::SyncDir, || {
             let tree = tree(dir);
             let mut sled = self.sled();
             match sled.durable.get_mut(&inner) {
-                Some(_) if matches!(self.skipped, Some(SkippedSync::Sled)) => {}
+                Some(_) if matches!(self.skipped, Some(SkippedSync::SledDirs)) => {}
                 Some(durable) => *durable = tree,
-                None => sled.unsynced.push(Naming::Make(inner, tree)),
+                None => sled.unsynced.push(DirChange::Make(inner, tree)),
             }
             Ok(())
         })
@@ -355,22 +355,22 @@ impl DataFile for SledFile {
     }
 
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.files.elsewhere(Operation::Write, || self.file.write_all_at(bytes, offset))
+        self.files.run_external(Operation::Write, || self.file.write_all_at(bytes, offset))
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.files.elsewhere(Operation::Sync, || self.file.sync_data())
+        self.files.run_external(Operation::Sync, || self.file.sync_data())
     }
 }
 
 /// A file whose fsync reports success but does nothing.
 #[derive(Debug)]
-struct Unsyncable {
+struct NoSyncFile {
     file: Arc<dyn DataFile>,
     files: FaultFiles,
 }
 
-impl DataFile for Unsyncable {
+impl DataFile for NoSyncFile {
     fn size(&self) -> io::Result<u64> {
         self.file.size()
     }
@@ -384,20 +384,20 @@ impl DataFile for Unsyncable {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.files.elsewhere(Operation::Sync, || Ok(()))
+        self.files.run_external(Operation::Sync, || Ok(()))
     }
 }
 
 /// Whether the path is, or is inside, a sled directory, including a quarantined one.
-fn is_sleds(path: &Path) -> bool {
+fn is_sled_path(path: &Path) -> bool {
     path.components().any(|part| {
         let part = part.as_os_str().to_string_lossy();
         part.starts_with("gen-") || part.contains("-gen-")
     })
 }
 
-fn tree(dir: &Path) -> Tree {
-    let mut found = Tree::new();
+fn tree(dir: &Path) -> DirContents {
+    let mut found = DirContents::new();
     let mut open = vec![dir.to_path_buf()];
     while let Some(at) = open.pop() {
         for entry in fs::read_dir(&at).into_iter().flatten().flatten() {

@@ -15,9 +15,9 @@ use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout, timeout_at};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::client::dial::Dialed;
-use crate::error::{CallError, Lost, NotSent, Refusal};
-use crate::frame::{Frame, Kind, invalid};
+use crate::client::dial::DialedConnection;
+use crate::error::{CallError, NotSent, PeerRejection, ResponseLost};
+use crate::frame::{Frame, FrameKind, invalid};
 use crate::link::{Reader, Writer};
 
 /// The size limit for one batch of requests. If the connection breaks, requests still in the queue
@@ -25,20 +25,20 @@ use crate::link::{Reader, Writer};
 const BATCH_BYTES: usize = 256 << 10;
 /// How long to keep reading after a write error, to collect responses that the peer sent before
 /// closing.
-const ANSWERS_WAIT: Duration = Duration::from_millis(100);
+const RESPONSE_DRAIN_TIMEOUT: Duration = Duration::from_millis(100);
 
-type Outcome = Result<Bytes, CallError>;
+type CallResult = Result<Bytes, CallError>;
 
 /// An outbound connection to a peer. Dropping it closes the connection.
 #[derive(Debug)]
-pub(crate) struct Connection {
-    shared: Arc<Shared>,
+pub(crate) struct ClientConnection {
+    shared: Arc<ConnectionShared>,
     _closes: DropGuard,
 }
 
 #[derive(Debug)]
-struct Shared {
-    state: Mutex<State>,
+struct ConnectionShared {
+    state: Mutex<CallQueue>,
     /// Wakes the writing task: the queue is no longer empty.
     queued: Notify,
     permits: Semaphore,
@@ -47,24 +47,24 @@ struct Shared {
 }
 
 #[derive(Debug)]
-struct State {
+struct CallQueue {
     open: bool,
     last_id: u64,
     queue: VecDeque<(u64, Bytes)>,
-    waiting: HashMap<u64, Waiting>,
+    waiting: HashMap<u64, PendingCall>,
 }
 
 #[derive(Debug)]
-struct Waiting {
-    outcome: oneshot::Sender<Outcome>,
+struct PendingCall {
+    outcome: oneshot::Sender<CallResult>,
     /// The request has left the queue: the peer may have processed it.
     sent: bool,
 }
 
-impl Connection {
-    pub(crate) fn start(dialed: Dialed, ping_interval: Duration) -> Self {
-        let shared = Arc::new(Shared {
-            state: Mutex::new(State {
+impl ClientConnection {
+    pub(crate) fn start(dialed: DialedConnection, ping_interval: Duration) -> Self {
+        let shared = Arc::new(ConnectionShared {
+            state: Mutex::new(CallQueue {
                 open: true,
                 last_id: 0,
                 queue: VecDeque::new(),
@@ -87,11 +87,11 @@ impl Connection {
 
     /// Closes the connection now. Waiting calls fail at once.
     pub(crate) fn close(&self) {
-        self.shared.end(&Lost::Connection("closed by this node".into()));
+        self.shared.fail_all(&ResponseLost::Connection("closed by this node".into()));
         self.shared.closed.cancel();
     }
 
-    pub(crate) async fn call(&self, request: Bytes, deadline: Instant) -> Outcome {
+    pub(crate) async fn call(&self, request: Bytes, deadline: Instant) -> CallResult {
         let max = self.shared.frame_bytes_max;
         if request.len() > max {
             return Err(NotSent::TooLarge { bytes: request.len(), max }.into());
@@ -103,50 +103,56 @@ impl Connection {
         };
         let (sender, mut receiver) = oneshot::channel();
         let id = self.shared.enqueue(request, sender)?;
-        let mut call = Outstanding { shared: &self.shared, id, over: false };
+        let mut call = CancelOnDrop { shared: &self.shared, id, finished: false };
         let outcome = timeout_at(deadline, &mut receiver).await;
-        call.over = true;
+        call.finished = true;
         match outcome {
             Ok(Ok(outcome)) => outcome,
-            Ok(Err(_)) => Err(Lost::Connection("the connection task stopped".into()).into()),
-            Err(_) => match self.shared.withdraw(id) {
-                Some(true) => Err(Lost::Deadline.into()),
+            Ok(Err(_)) => {
+                Err(ResponseLost::Connection("the connection task stopped".into()).into())
+            }
+            Err(_) => match self.shared.cancel(id) {
+                Some(true) => Err(ResponseLost::Deadline.into()),
                 Some(false) => Err(NotSent::Deadline.into()),
                 // The response arrived just as the deadline expired.
-                None => receiver.try_recv().unwrap_or(Err(Lost::Deadline.into())),
+                None => receiver.try_recv().unwrap_or(Err(ResponseLost::Deadline.into())),
             },
         }
     }
 }
 
 /// A guard that cancels a pending call if its future is dropped.
-struct Outstanding<'a> {
-    shared: &'a Shared,
+struct CancelOnDrop<'a> {
+    shared: &'a ConnectionShared,
     id: u64,
-    over: bool,
+    finished: bool,
 }
 
-impl Drop for Outstanding<'_> {
+impl Drop for CancelOnDrop<'_> {
     fn drop(&mut self) {
-        if !self.over {
-            self.shared.withdraw(self.id);
+        if !self.finished {
+            self.shared.cancel(self.id);
         }
     }
 }
 
-impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
+impl ConnectionShared {
+    fn state(&self) -> MutexGuard<'_, CallQueue> {
         self.state.lock().expect("nothing under this lock panics")
     }
 
-    fn enqueue(&self, request: Bytes, outcome: oneshot::Sender<Outcome>) -> Result<u64, NotSent> {
+    fn enqueue(
+        &self,
+        request: Bytes,
+        outcome: oneshot::Sender<CallResult>,
+    ) -> Result<u64, NotSent> {
         let mut state = self.state();
         if !state.open {
             return Err(NotSent::Closed);
         }
         state.last_id += 1;
         let id = state.last_id;
-        state.waiting.insert(id, Waiting { outcome, sent: false });
+        state.waiting.insert(id, PendingCall { outcome, sent: false });
         state.queue.push_back((id, request));
         let first = state.queue.len() == 1;
         drop(state);
@@ -158,7 +164,7 @@ impl Shared {
 
     /// Cancels a pending call. Returns whether the request had been sent, or `None` if the call has
     /// already completed.
-    fn withdraw(&self, id: u64) -> Option<bool> {
+    fn cancel(&self, id: u64) -> Option<bool> {
         let mut state = self.state();
         let sent = state.waiting.remove(&id)?.sent;
         if !sent {
@@ -168,9 +174,9 @@ impl Shared {
     }
 
     /// Moves queued requests into `batch` and marks them as sent. Returns whether there were any.
-    fn take(&self, batch: &mut Vec<(u64, Bytes)>) -> bool {
+    fn take_batch(&self, batch: &mut Vec<(u64, Bytes)>) -> bool {
         let mut state = self.state();
-        let State { queue, waiting, .. } = &mut *state;
+        let CallQueue { queue, waiting, .. } = &mut *state;
         let mut bytes = 0;
         while bytes < BATCH_BYTES
             && let Some((id, request)) = queue.pop_front()
@@ -184,7 +190,7 @@ impl Shared {
         !batch.is_empty()
     }
 
-    fn settle(&self, id: u64, outcome: Outcome) {
+    fn complete(&self, id: u64, outcome: CallResult) {
         let call = self.state().waiting.remove(&id);
         if let Some(call) = call {
             // Sending fails only if the caller has stopped waiting for the response.
@@ -205,7 +211,7 @@ impl Shared {
         self.permits.close();
     }
 
-    fn end(&self, lost: &Lost) {
+    fn fail_all(&self, lost: &ResponseLost) {
         let mut state = self.state();
         state.open = false;
         state.queue.clear();
@@ -217,20 +223,25 @@ impl Shared {
     }
 }
 
-async fn run(shared: Arc<Shared>, reader: Reader, writer: Writer, ping_interval: Duration) {
-    let mut reading = std::pin::pin!(read_answers(&shared, reader));
+async fn run(
+    shared: Arc<ConnectionShared>,
+    reader: Reader,
+    writer: Writer,
+    ping_interval: Duration,
+) {
+    let mut reading = std::pin::pin!(read_responses(&shared, reader));
     let lost = tokio::select! {
         Err(error) = &mut reading => error,
         Err(error) = write_requests(&shared, writer, ping_interval) => {
-            let last = timeout(ANSWERS_WAIT, reading).await;
+            let last = timeout(RESPONSE_DRAIN_TIMEOUT, reading).await;
             last.map_or(error, |Err(error)| error)
         }
         () = shared.closed.cancelled() => io::Error::other("closed by this node"),
     };
-    shared.end(&Lost::Connection(lost.to_string()));
+    shared.fail_all(&ResponseLost::Connection(lost.to_string()));
 }
 
-async fn read_answers(shared: &Shared, mut reader: Reader) -> io::Result<Infallible> {
+async fn read_responses(shared: &ConnectionShared, mut reader: Reader) -> io::Result<Infallible> {
     loop {
         let Some(Frame { id, kind, payload }) = reader.next().await? else {
             return Err(io::Error::new(
@@ -239,23 +250,23 @@ async fn read_answers(shared: &Shared, mut reader: Reader) -> io::Result<Infalli
             ));
         };
         match kind {
-            Kind::Goodbye => shared.goodbye(id),
-            Kind::Pong => {}
-            Kind::Welcome
-            | Kind::Request
-            | Kind::Answer
-            | Kind::Refusal
-            | Kind::Failure
-            | Kind::Ping
-            | Kind::Header
-            | Kind::Chunk
-            | Kind::End => shared.settle(id, outcome(kind, payload)?),
+            FrameKind::Goodbye => shared.goodbye(id),
+            FrameKind::Pong => {}
+            FrameKind::Welcome
+            | FrameKind::Request
+            | FrameKind::Response
+            | FrameKind::Rejection
+            | FrameKind::Failure
+            | FrameKind::Ping
+            | FrameKind::Header
+            | FrameKind::Chunk
+            | FrameKind::End => shared.complete(id, outcome(kind, payload)?),
         }
     }
 }
 
 async fn write_requests(
-    shared: &Shared,
+    shared: &ConnectionShared,
     mut writer: Writer,
     ping_interval: Duration,
 ) -> io::Result<Infallible> {
@@ -265,16 +276,16 @@ async fn write_requests(
     loop {
         tokio::select! {
             () = shared.queued.notified() => {}
-            _ = pings.tick() => writer.put(0, Kind::Ping, &[]).await?,
+            _ = pings.tick() => writer.write_frame(0, FrameKind::Ping, &[]).await?,
         }
         // Yield so that other callers can queue their requests. Tokio runs this task right after
         // the first one, which would defeat batching.
         if shared.state().waiting.len() > 1 {
             tokio::task::yield_now().await;
         }
-        while shared.take(&mut batch) {
+        while shared.take_batch(&mut batch) {
             for (id, request) in batch.drain(..) {
-                writer.put(id, Kind::Request, &request).await?;
+                writer.write_frame(id, FrameKind::Request, &request).await?;
             }
         }
         writer.flush().await?;
@@ -282,22 +293,22 @@ async fn write_requests(
 }
 
 /// Converts the final frame of a call into its result.
-pub(crate) fn outcome(kind: Kind, payload: Bytes) -> io::Result<Outcome> {
+pub(crate) fn outcome(kind: FrameKind, payload: Bytes) -> io::Result<CallResult> {
     match kind {
-        Kind::Answer => Ok(Ok(payload)),
-        Kind::Refusal => {
-            let refusal: Refusal = postcard::from_bytes(&payload)
+        FrameKind::Response => Ok(Ok(payload)),
+        FrameKind::Rejection => {
+            let refusal: PeerRejection = postcard::from_bytes(&payload)
                 .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
             Ok(Err(refusal.into()))
         }
-        Kind::Failure => Ok(Err(Lost::PeerFailed.into())),
-        Kind::Welcome
-        | Kind::Request
-        | Kind::Ping
-        | Kind::Pong
-        | Kind::Goodbye
-        | Kind::Header
-        | Kind::Chunk
-        | Kind::End => Err(invalid(&format!("unexpected {kind:?} frame"))),
+        FrameKind::Failure => Ok(Err(ResponseLost::PeerFailed.into())),
+        FrameKind::Welcome
+        | FrameKind::Request
+        | FrameKind::Ping
+        | FrameKind::Pong
+        | FrameKind::Goodbye
+        | FrameKind::Header
+        | FrameKind::Chunk
+        | FrameKind::End => Err(invalid(&format!("unexpected {kind:?} frame"))),
     }
 }

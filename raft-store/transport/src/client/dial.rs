@@ -9,16 +9,16 @@ use rustls::{AlertDescription, CertificateError, Error as TlsError};
 use tokio::io::split;
 use tokio::time::timeout;
 
-use crate::channel::Lane;
+use crate::channel::Channel;
 use crate::error::NotSent;
-use crate::frame::{FrameReader, FrameWriter, Kind, Welcome, invalid};
-use crate::last_seen::Mark;
-use crate::link::{Link, Reader, Writer};
-use crate::local::Local;
+use crate::frame::{FrameKind, FrameReader, FrameWriter, Welcome, invalid};
+use crate::last_seen::LastSeen;
+use crate::link::{AuthenticatedLink, Reader, Writer};
+use crate::local::LocalEndpoint;
 use crate::options::Options;
-use crate::transport::Expect;
+use crate::transport::ExpectedKey;
 
-pub(crate) struct Dialed {
+pub(crate) struct DialedConnection {
     pub(crate) reader: Reader,
     pub(crate) writer: Writer,
     /// The server's authenticated public key.
@@ -27,61 +27,62 @@ pub(crate) struct Dialed {
     pub(crate) calls_max: usize,
 }
 
-impl Dialed {
+impl DialedConnection {
     /// Makes every read on this connection update the member's last-seen time.
-    pub(crate) fn marking(self, heard: Mark) -> Self {
-        Self { reader: self.reader.marking(Some(heard)), ..self }
+    pub(crate) fn with_last_seen(self, last_seen: LastSeen) -> Self {
+        Self { reader: self.reader.with_last_seen(Some(last_seen)), ..self }
     }
 }
 
 pub(crate) async fn dial(
-    local: &Local,
+    local: &LocalEndpoint,
     address: &str,
-    lane: Lane,
-    expect: Expect,
-) -> Result<Dialed, NotSent> {
+    channel: Channel,
+    expect: ExpectedKey,
+) -> Result<DialedConnection, NotSent> {
     let options = &local.options;
     let connect = timeout(options.connect_timeout, local.transport.open(address)).await;
     let stream = connect
         .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
         .map_err(|error| NotSent::Connect { address: address.into(), cause: error.to_string() })?;
-    let welcome =
-        async { welcomed(local.transport.connect(stream, lane, expect).await?, options).await };
+    let welcome = async {
+        read_welcome(local.transport.connect(stream, channel, expect).await?, options).await
+    };
     let dialed = timeout(options.handshake_timeout, welcome).await;
     let dialed = dialed.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-    dialed.map_err(|error| handshake_error(address, lane, &error))
+    dialed.map_err(|error| handshake_error(address, channel, &error))
 }
 
-async fn welcomed(link: Link, options: &Options) -> io::Result<Dialed> {
+async fn read_welcome(link: AuthenticatedLink, options: &Options) -> io::Result<DialedConnection> {
     let (read, write) = split(link.stream);
-    let reader = FrameReader::new(read, options.frame_bytes_max, options.silence_max);
-    let mut reader = reader.wiping(link.lane);
+    let reader = FrameReader::new(read, options.frame_bytes_max, options.idle_timeout);
+    let mut reader = reader.zeroize_for(link.channel);
     let first = reader
         .next()
         .await?
         .ok_or_else(|| invalid("the peer closed the connection before accepting it"))?;
-    if first.kind != Kind::Welcome {
+    if first.kind != FrameKind::Welcome {
         return Err(invalid(&format!("expected a Welcome frame, got {:?}", first.kind)));
     }
     let welcome: Welcome = postcard::from_bytes(&first.payload)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-    Ok(Dialed {
+    Ok(DialedConnection {
         reader,
-        writer: FrameWriter::new(write).wiping(link.lane),
+        writer: FrameWriter::new(write).zeroize_for(link.channel),
         spki: link.spki,
         frame_bytes_max: options.frame_bytes_max.min(welcome.frame_bytes_max as usize),
         calls_max: options.calls_max.min(welcome.calls_max as usize),
     })
 }
 
-fn handshake_error(address: &str, lane: Lane, error: &io::Error) -> NotSent {
+fn handshake_error(address: &str, channel: Channel, error: &io::Error) -> NotSent {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<TlsError>());
     if let Some(
         TlsError::AlertReceived(AlertDescription::NoApplicationProtocol)
         | TlsError::NoApplicationProtocol,
     ) = cause
     {
-        NotSent::Version { address: address.into(), protocol: lane.protocol() }
+        NotSent::Version { address: address.into(), protocol: channel.protocol() }
     } else if let Some(TlsError::AlertReceived(AlertDescription::AccessDenied)) = cause {
         NotSent::NotAdmitted(address.into())
     } else if let Some(TlsError::InvalidCertificate(

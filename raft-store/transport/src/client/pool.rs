@@ -6,62 +6,62 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::channel::{Lane, NodeId};
-use crate::client::connection::Connection;
-use crate::client::dial::{Dialed, dial};
+use crate::channel::{Channel, NodeId};
+use crate::client::connection::ClientConnection;
+use crate::client::dial::{DialedConnection, dial};
 use crate::error::NotSent;
-use crate::local::Local;
-use crate::transport::Expect;
+use crate::local::LocalEndpoint;
+use crate::transport::ExpectedKey;
 
-type Outcome = Result<Arc<Connection>, NotSent>;
+type DialResult = Result<Arc<ClientConnection>, NotSent>;
 
 /// The outbound connection pool. Clones share the connections.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Pool(Arc<Mutex<Slots>>);
+pub(crate) struct ConnectionPool(Arc<Mutex<PoolEntries>>);
 
 #[derive(Debug, Default)]
-struct Slots {
+struct PoolEntries {
     dials: u64,
-    slots: HashMap<(NodeId, Lane), Slot>,
+    entries: HashMap<(NodeId, Channel), PoolEntry>,
 }
 
 #[derive(Debug)]
-struct Slot {
+struct PoolEntry {
     /// The ID of the connection attempt that owns this entry, so that an older attempt cannot
     /// overwrite it.
     dial: u64,
     address: String,
     spki: Vec<u8>,
-    state: State,
+    state: EntryState,
 }
 
 #[derive(Debug)]
-enum State {
-    Dialing(watch::Receiver<Option<Outcome>>),
-    Open(Arc<Connection>),
+enum EntryState {
+    Dialing(watch::Receiver<Option<DialResult>>),
+    Open(Arc<ClientConnection>),
     Failed { error: NotSent, until: Instant },
 }
 
-enum Found {
-    Ready(Outcome),
-    Pending(watch::Receiver<Option<Outcome>>),
+enum PoolLookup {
+    Ready(DialResult),
+    Pending(watch::Receiver<Option<DialResult>>),
 }
 
-impl Pool {
+impl ConnectionPool {
     /// Returns the pooled connection, or opens a new one. Concurrent callers share one attempt,
     /// which continues even if they give up.
     pub(crate) async fn connection(
         &self,
-        local: &Arc<Local>,
+        local: &Arc<LocalEndpoint>,
         to: NodeId,
         address: &str,
-        lane: Lane,
+        channel: Channel,
         deadline: Instant,
-    ) -> Outcome {
+    ) -> DialResult {
         let spki = local.roster.spki(to).ok_or(NotSent::NoSuchNode(to))?;
-        let mut pending = match self.find(local, to, address, lane, spki) {
-            Found::Ready(outcome) => return outcome,
-            Found::Pending(pending) => pending,
+        let mut pending = match self.find(local, to, address, channel, spki) {
+            PoolLookup::Ready(outcome) => return outcome,
+            PoolLookup::Pending(pending) => pending,
         };
         let outcome = timeout_at(deadline, pending.wait_for(Option::is_some)).await;
         match outcome.map_err(|_| NotSent::Deadline)? {
@@ -71,74 +71,80 @@ impl Pool {
     }
 
     /// Closes the connections to a member.
-    pub(crate) fn forget(&self, node: NodeId) {
-        for (_, slot) in self.slots().slots.extract_if(|(to, _), _| *to == node) {
-            if let State::Open(connection) = slot.state {
+    pub(crate) fn disconnect(&self, node: NodeId) {
+        for (_, entry) in self.entries().entries.extract_if(|(to, _), _| *to == node) {
+            if let EntryState::Open(connection) = entry.state {
                 connection.close();
             }
         }
     }
 
-    fn slots(&self) -> MutexGuard<'_, Slots> {
+    fn entries(&self) -> MutexGuard<'_, PoolEntries> {
         self.0.lock().expect("nothing under this lock panics")
     }
 
     fn find(
         &self,
-        local: &Arc<Local>,
+        local: &Arc<LocalEndpoint>,
         to: NodeId,
         address: &str,
-        lane: Lane,
+        channel: Channel,
         spki: Vec<u8>,
-    ) -> Found {
-        let mut slots = self.slots();
-        let slot = slots.slots.get(&(to, lane));
-        if let Some(slot) = slot.filter(|slot| slot.address == address && slot.spki == spki) {
-            match &slot.state {
-                State::Open(connection) if connection.is_open() => {
-                    return Found::Ready(Ok(Arc::clone(connection)));
+    ) -> PoolLookup {
+        let mut entries = self.entries();
+        let entry = entries.entries.get(&(to, channel));
+        if let Some(entry) = entry.filter(|entry| entry.address == address && entry.spki == spki) {
+            match &entry.state {
+                EntryState::Open(connection) if connection.is_open() => {
+                    return PoolLookup::Ready(Ok(Arc::clone(connection)));
                 }
-                State::Failed { error, until } if Instant::now() < *until => {
-                    return Found::Ready(Err(error.clone()));
+                EntryState::Failed { error, until } if Instant::now() < *until => {
+                    return PoolLookup::Ready(Err(error.clone()));
                 }
                 // If the dialing task has died, its sender is dropped and `has_changed` fails.
-                State::Dialing(pending) if pending.has_changed().is_ok() => {
-                    return Found::Pending(pending.clone());
+                EntryState::Dialing(pending) if pending.has_changed().is_ok() => {
+                    return PoolLookup::Pending(pending.clone());
                 }
-                State::Open(_) | State::Failed { .. } | State::Dialing(_) => {}
+                EntryState::Open(_) | EntryState::Failed { .. } | EntryState::Dialing(_) => {}
             }
         }
-        slots.dials += 1;
-        let number = slots.dials;
+        entries.dials += 1;
+        let number = entries.dials;
         let (done, pending) = watch::channel(None);
-        let state = State::Dialing(pending.clone());
-        let slot = Slot { dial: number, address: address.into(), spki, state };
-        slots.slots.insert((to, lane), slot);
-        drop(slots);
+        let state = EntryState::Dialing(pending.clone());
+        let entry = PoolEntry { dial: number, address: address.into(), spki, state };
+        entries.entries.insert((to, channel), entry);
+        drop(entries);
 
         let (pool, local, address) = (self.clone(), Arc::clone(local), address.to_owned());
         tokio::spawn(async move {
-            let dialed = dial(&local, &address, lane, Expect::Member(to)).await;
-            let start = |dialed: Dialed| {
-                let dialed = dialed.marking(local.heard.mark(to));
-                Connection::start(dialed, local.options.ping_interval)
+            let dialed = dial(&local, &address, channel, ExpectedKey::Member(to)).await;
+            let start = |dialed: DialedConnection| {
+                let dialed = dialed.with_last_seen(local.last_seen.track(to));
+                ClientConnection::start(dialed, local.options.ping_interval)
             };
             let outcome = dialed.map(start).map(Arc::new);
-            done.send_replace(Some(pool.keep(&local, (to, lane), number, outcome)));
+            done.send_replace(Some(pool.store_result(&local, (to, channel), number, outcome)));
         });
-        Found::Pending(pending)
+        PoolLookup::Pending(pending)
     }
 
     /// Stores the result of a connection attempt, unless its pool entry was removed or replaced
     /// meanwhile.
-    fn keep(&self, local: &Local, place: (NodeId, Lane), dial: u64, outcome: Outcome) -> Outcome {
-        let mut slots = self.slots();
-        let Some(slot) = slots.slots.get_mut(&place).filter(|slot| slot.dial == dial) else {
+    fn store_result(
+        &self,
+        local: &LocalEndpoint,
+        key: (NodeId, Channel),
+        dial: u64,
+        outcome: DialResult,
+    ) -> DialResult {
+        let mut entries = self.entries();
+        let Some(entry) = entries.entries.get_mut(&key).filter(|entry| entry.dial == dial) else {
             return Err(NotSent::Closed);
         };
-        slot.state = match &outcome {
-            Ok(connection) => State::Open(Arc::clone(connection)),
-            Err(error) => State::Failed {
+        entry.state = match &outcome {
+            Ok(connection) => EntryState::Open(Arc::clone(connection)),
+            Err(error) => EntryState::Failed {
                 error: error.clone(),
                 until: Instant::now() + local.options.backoff,
             },

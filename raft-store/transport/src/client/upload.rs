@@ -9,39 +9,41 @@ use futures_util::{Stream, StreamExt};
 use tokio::time::timeout;
 
 use crate::client::connection::outcome;
-use crate::client::dial::Dialed;
-use crate::error::{CallError, Lost, NotSent};
-use crate::frame::Kind;
+use crate::client::dial::DialedConnection;
+use crate::error::{CallError, NotSent, ResponseLost};
+use crate::frame::FrameKind;
 use crate::link::{Reader, Writer};
-use crate::options::Pace;
+use crate::options::UploadTimeouts;
 
 /// How long to keep reading after a write error, in case the receiver sent a rejection before
 /// closing.
-const REFUSAL_WAIT: Duration = Duration::from_secs(1);
+const REJECTION_WAIT: Duration = Duration::from_secs(1);
 
 /// Sends an upload's header, chunks and end frame. Reads concurrently, because the receiver may
 /// reject the upload at any time.
 pub(crate) async fn send(
-    dialed: Dialed,
+    dialed: DialedConnection,
     header: Bytes,
     body: impl Stream<Item = io::Result<Bytes>> + Send,
-    pace: Pace,
+    timeouts: UploadTimeouts,
 ) -> Result<Bytes, CallError> {
-    let Dialed { mut reader, mut writer, frame_bytes_max, .. } = dialed;
+    let DialedConnection { mut reader, mut writer, frame_bytes_max, .. } = dialed;
     if header.len() > frame_bytes_max {
         return Err(NotSent::TooLarge { bytes: header.len(), max: frame_bytes_max }.into());
     }
-    reader.silence_max = pace.answer.max(pace.chunk);
-    let mut answer = pin!(answer(&mut reader));
+    reader.idle_timeout = timeouts.response.max(timeouts.chunk);
+    let mut response = pin!(read_response(&mut reader));
     let sent = tokio::select! {
         biased;
-        answer = &mut answer => return answer,
-        sent = write(&mut writer, header, body, frame_bytes_max, pace.chunk) => sent,
+        response = &mut response => return response,
+        sent = write(&mut writer, header, body, frame_bytes_max, timeouts.chunk) => sent,
     };
     match sent {
-        Ok(()) => timeout(pace.answer, answer).await.unwrap_or_else(|_| Err(Lost::Deadline.into())),
-        Err(lost @ Lost::Connection(_)) => {
-            timeout(REFUSAL_WAIT, answer).await.unwrap_or_else(|_| Err(lost.into()))
+        Ok(()) => timeout(timeouts.response, response)
+            .await
+            .unwrap_or_else(|_| Err(ResponseLost::Deadline.into())),
+        Err(lost @ ResponseLost::Connection(_)) => {
+            timeout(REJECTION_WAIT, response).await.unwrap_or_else(|_| Err(lost.into()))
         }
         Err(lost) => Err(lost.into()),
     }
@@ -52,36 +54,37 @@ async fn write(
     header: Bytes,
     body: impl Stream<Item = io::Result<Bytes>> + Send,
     frame_bytes_max: usize,
-    patience: Duration,
-) -> Result<(), Lost> {
+    chunk_timeout: Duration,
+) -> Result<(), ResponseLost> {
     let mut body = pin!(body);
-    put(writer, Kind::Header, &header, patience).await?;
+    put(writer, FrameKind::Header, &header, chunk_timeout).await?;
     loop {
-        let chunk = timeout(patience, body.next()).await.map_err(|_| Lost::Deadline)?;
+        let chunk =
+            timeout(chunk_timeout, body.next()).await.map_err(|_| ResponseLost::Deadline)?;
         let Some(chunk) = chunk else { break };
-        let chunk = chunk.map_err(|error| Lost::Source(error.to_string()))?;
+        let chunk = chunk.map_err(|error| ResponseLost::Source(error.to_string()))?;
         for piece in chunk.chunks(frame_bytes_max) {
-            put(writer, Kind::Chunk, piece, patience).await?;
+            put(writer, FrameKind::Chunk, piece, chunk_timeout).await?;
         }
     }
-    put(writer, Kind::End, &[], patience).await
+    put(writer, FrameKind::End, &[], chunk_timeout).await
 }
 
 async fn put(
     writer: &mut Writer,
-    kind: Kind,
+    kind: FrameKind,
     payload: &[u8],
-    patience: Duration,
-) -> Result<(), Lost> {
+    chunk_timeout: Duration,
+) -> Result<(), ResponseLost> {
     let put = async {
-        writer.put(0, kind, payload).await?;
+        writer.write_frame(0, kind, payload).await?;
         writer.flush().await
     };
-    let put = timeout(patience, put).await.map_err(|_| Lost::Deadline)?;
-    put.map_err(|error| Lost::Connection(error.to_string()))
+    let put = timeout(chunk_timeout, put).await.map_err(|_| ResponseLost::Deadline)?;
+    put.map_err(|error| ResponseLost::Connection(error.to_string()))
 }
 
-async fn answer(reader: &mut Reader) -> Result<Bytes, CallError> {
+async fn read_response(reader: &mut Reader) -> Result<Bytes, CallError> {
     let frame = match reader.next().await {
         Ok(Some(frame)) => outcome(frame.kind, frame.payload),
         Ok(None) => {
@@ -89,5 +92,5 @@ async fn answer(reader: &mut Reader) -> Result<Bytes, CallError> {
         }
         Err(error) => Err(error),
     };
-    frame.unwrap_or_else(|error| Err(Lost::Connection(error.to_string()).into()))
+    frame.unwrap_or_else(|error| Err(ResponseLost::Connection(error.to_string()).into()))
 }

@@ -10,32 +10,32 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
 
-use super::outcome::{outcome, refusal};
-use crate::channel::Caller;
-use crate::error::Refusal;
-use crate::frame::{Kind, invalid};
+use super::outcome::{outcome, rejection_frame};
+use crate::channel::PeerCaller;
+use crate::error::PeerRejection;
+use crate::frame::{FrameKind, invalid};
 use crate::link::{Reader, Writer};
 use crate::service::Service;
-use crate::session::Session;
+use crate::session::PeerSession;
 
 /// The capacity of the response queue. A full queue applies backpressure to the connection.
-const ANSWERS_MAX: usize = 1024;
+const QUEUED_RESPONSES_MAX: usize = 1024;
 /// Each frame from a non-member is delayed by this much, plus 1 µs per byte, to protect the threads
 /// that also handle Raft heartbeats.
-const STRANGER_FRAME: Duration = Duration::from_millis(2);
+const NON_MEMBER_FRAME_DELAY: Duration = Duration::from_millis(2);
 
 pub(super) struct CallHandler<'a> {
     pub(super) service: &'a Arc<dyn Service>,
-    pub(super) session: Arc<Session>,
+    pub(super) session: Arc<PeerSession>,
     /// Tracks running calls, so that shutdown can wait for them.
     pub(super) tasks: &'a TaskTracker,
     pub(super) calls_max: usize,
     pub(super) drain_timeout: Duration,
 }
 
-struct Reply {
+struct ResponseFrame {
     id: u64,
-    kind: Kind,
+    kind: FrameKind,
     payload: Bytes,
     /// Counts the call against the concurrency limit until its response is written.
     _permit: Option<OwnedSemaphorePermit>,
@@ -43,17 +43,17 @@ struct Reply {
 
 impl CallHandler<'_> {
     pub(super) async fn run(&self, reader: Reader, writer: Writer) -> io::Result<()> {
-        let (replies, queue) = mpsc::channel(ANSWERS_MAX);
-        let mut answering = std::pin::pin!(write_answers(writer, queue));
+        let (replies, queue) = mpsc::channel(QUEUED_RESPONSES_MAX);
+        let mut writing = std::pin::pin!(write_responses(writer, queue));
         tokio::select! {
             ended = self.read_requests(reader, replies) => ended?,
-            broken = &mut answering => return broken,
-            () = self.session.cut.cancelled() => return Ok(()),
+            broken = &mut writing => return broken,
+            () = self.session.close.cancelled() => return Ok(()),
         }
         // Reading has stopped. Wait for the responses of the calls that are still running.
         tokio::select! {
-            ended = timeout(self.drain_timeout, answering) => ended?,
-            () = self.session.cut.cancelled() => Ok(()),
+            ended = timeout(self.drain_timeout, writing) => ended?,
+            () = self.session.close.cancelled() => Ok(()),
         }
     }
 
@@ -62,7 +62,7 @@ impl CallHandler<'_> {
     async fn read_requests(
         &self,
         mut reader: Reader,
-        replies: mpsc::Sender<Reply>,
+        replies: mpsc::Sender<ResponseFrame>,
     ) -> io::Result<()> {
         let permits = Arc::new(Semaphore::new(self.calls_max));
         let mut last = 0;
@@ -72,39 +72,40 @@ impl CallHandler<'_> {
                 None => break,
             };
             let Some(frame) = frame else {
-                self.session.cut.cancel();
+                self.session.close.cancel();
                 return Ok(());
             };
             let caller = self.session.caller();
-            if let Some(Caller::Stranger { .. }) = caller {
-                sleep(STRANGER_FRAME + Duration::from_micros(frame.payload.len() as u64)).await;
+            if let Some(PeerCaller::NonMember { .. }) = caller {
+                sleep(NON_MEMBER_FRAME_DELAY + Duration::from_micros(frame.payload.len() as u64))
+                    .await;
             }
             let reply = match (frame.kind, caller) {
                 (_, None) => break,
-                (Kind::Ping, Some(_)) => Reply::bare(frame.id, Kind::Pong),
-                (Kind::Request, Some(caller)) => {
+                (FrameKind::Ping, Some(_)) => ResponseFrame::empty(frame.id, FrameKind::Pong),
+                (FrameKind::Request, Some(caller)) => {
                     last = frame.id;
                     if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
                         let (service, session) =
                             (Arc::clone(self.service), Arc::clone(&self.session));
                         let replies = replies.clone();
                         self.tasks.spawn(async move {
-                            let lane = session.lane;
-                            let call = async { service.call(caller, lane, frame.payload).await };
+                            let channel = session.channel;
+                            let call = async { service.call(caller, channel, frame.payload).await };
                             let (kind, payload) = outcome(call).await;
                             if session.caller().is_none() {
-                                return session.cut.cancel();
+                                return session.close.cancel();
                             }
                             let id = frame.id;
-                            let reply = Reply { id, kind, payload, _permit: Some(permit) };
+                            let reply = ResponseFrame { id, kind, payload, _permit: Some(permit) };
                             // Sending fails only if the connection has closed, and then the
                             // response is not needed.
                             let _ = replies.send(reply).await;
                         });
                         continue;
                     }
-                    let (kind, payload) = refusal(&Refusal::Busy);
-                    Reply { id: frame.id, kind, payload, _permit: None }
+                    let (kind, payload) = rejection_frame(&PeerRejection::Busy);
+                    ResponseFrame { id: frame.id, kind, payload, _permit: None }
                 }
                 (kind, Some(_)) => {
                     return Err(invalid(&format!("unexpected {kind:?} frame from a client")));
@@ -114,29 +115,32 @@ impl CallHandler<'_> {
                 return Ok(());
             }
         }
-        let _ = replies.send(Reply::bare(last, Kind::Goodbye)).await;
+        let _ = replies.send(ResponseFrame::empty(last, FrameKind::Goodbye)).await;
         Ok(())
     }
 }
 
-impl Reply {
-    fn bare(id: u64, kind: Kind) -> Self {
+impl ResponseFrame {
+    fn empty(id: u64, kind: FrameKind) -> Self {
         Self { id, kind, payload: Bytes::new(), _permit: None }
     }
 }
 
 /// Writes the queued responses in batches.
-async fn write_answers(mut writer: Writer, mut queue: mpsc::Receiver<Reply>) -> io::Result<()> {
+async fn write_responses(
+    mut writer: Writer,
+    mut queue: mpsc::Receiver<ResponseFrame>,
+) -> io::Result<()> {
     let mut batch = Vec::new();
-    while queue.recv_many(&mut batch, ANSWERS_MAX).await > 0 {
+    while queue.recv_many(&mut batch, QUEUED_RESPONSES_MAX).await > 0 {
         // If other calls are running (each holds a sender, as does the reader), yield so that their
         // responses join this batch. Tokio would otherwise run this task after every single call.
         if queue.sender_strong_count() > 1 {
             tokio::task::yield_now().await;
-            batch.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(ANSWERS_MAX));
+            batch.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(QUEUED_RESPONSES_MAX));
         }
         for reply in batch.drain(..) {
-            writer.put(reply.id, reply.kind, &reply.payload).await?;
+            writer.write_frame(reply.id, reply.kind, &reply.payload).await?;
         }
         writer.flush().await?;
     }

@@ -4,63 +4,71 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use connection_limiter::{Lobby, Place};
+use connection_limiter::{ConnectionLimiter, ConnectionPermit};
 use futures_util::future::join_all;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::local::Local;
+use crate::local::LocalEndpoint;
 
 /// How often the members' host names are resolved to IP addresses.
-const RESOLVE: Duration = Duration::from_secs(10);
+const RESOLVE_INTERVAL: Duration = Duration::from_secs(10);
 
-pub(super) struct Arrivals {
+pub(super) struct HandshakeLimiter {
     member_hosts: watch::Sender<BTreeSet<IpAddr>>,
-    from_members: Lobby,
-    from_elsewhere: Lobby,
+    from_members: ConnectionLimiter,
+    from_elsewhere: ConnectionLimiter,
 }
 
-pub(super) struct Arrival {
-    place: Place,
+pub(super) struct PendingHandshake {
+    permit: ConnectionPermit,
     is_from_member: bool,
 }
 
-impl Arrivals {
+impl HandshakeLimiter {
     pub(super) fn new(max: usize) -> Self {
         let member_hosts = watch::Sender::default();
-        Self { member_hosts, from_members: Lobby::new(max), from_elsewhere: Lobby::new(max) }
+        Self {
+            member_hosts,
+            from_members: ConnectionLimiter::new(max),
+            from_elsewhere: ConnectionLimiter::new(max),
+        }
     }
 
-    pub(super) async fn enter(&self, from: IpAddr) -> Arrival {
+    pub(super) async fn admit(&self, from: IpAddr) -> PendingHandshake {
         let is_from_member = self.member_hosts.borrow().contains(&from.to_canonical());
-        let lobby = if is_from_member { &self.from_members } else { &self.from_elsewhere };
-        Arrival { place: lobby.enter(from.into()).await, is_from_member }
+        let limiter = if is_from_member { &self.from_members } else { &self.from_elsewhere };
+        PendingHandshake { permit: limiter.admit(from.into()).await, is_from_member }
     }
 
     /// Periodically resolves the members' IP addresses. Never returns.
-    pub(super) async fn follow(&self, local: &Local) {
+    pub(super) async fn refresh_member_hosts(&self, local: &LocalEndpoint) {
         loop {
             let addresses = local.roster.addresses();
             let hosts = join_all(addresses.iter().map(|it| local.transport.resolve(it))).await;
             self.member_hosts
                 .send_replace(hosts.iter().flatten().map(IpAddr::to_canonical).collect());
-            sleep(RESOLVE).await;
+            sleep(RESOLVE_INTERVAL).await;
         }
     }
 }
 
-impl Arrival {
+impl PendingHandshake {
     /// Runs the TLS handshake, or returns `None` if a newer connection evicts this one.
     ///
     /// The server signs before it authenticates the client, using the HSM that also unwraps keys.
     /// To protect the HSM, unknown addresses share one signature at a time.
-    pub(super) async fn shake_hands<T>(self, handshake: impl Future<Output = T>) -> Option<T> {
+    pub(super) async fn run<T>(self, handshake: impl Future<Output = T>) -> Option<T> {
         let handshake = async {
-            if self.is_from_member { handshake.await } else { self.place.in_turns(handshake).await }
+            if self.is_from_member {
+                handshake.await
+            } else {
+                self.permit.run_serialized(handshake).await
+            }
         };
         tokio::select! {
             biased;
-            () = self.place.evicted() => None,
+            () = self.permit.evicted() => None,
             done = handshake => Some(done),
         }
     }

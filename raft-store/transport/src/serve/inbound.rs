@@ -9,10 +9,10 @@ use crate::channel::NodeId;
 
 /// The maximum number of inbound connections per member: one per channel, plus a margin for stale
 /// ones.
-const OF_MEMBER_MAX: usize = 16;
+const CONNECTIONS_PER_MEMBER_MAX: usize = 16;
 
 #[derive(Debug, Default)]
-pub(crate) struct Inbound(Mutex<Entries>);
+pub(crate) struct InboundConnections(Mutex<Entries>);
 
 #[derive(Debug, Default)]
 struct Entries {
@@ -21,34 +21,35 @@ struct Entries {
 }
 
 /// A guard that unregisters an inbound connection when dropped.
-pub(super) struct Entry<'a> {
-    inbound: &'a Inbound,
-    place: (NodeId, u64),
+pub(super) struct InboundGuard<'a> {
+    inbound: &'a InboundConnections,
+    key: (NodeId, u64),
 }
 
-impl Inbound {
-    pub(super) fn enter(&self, node: NodeId, cut: CancellationToken) -> Entry<'_> {
+impl InboundConnections {
+    pub(super) fn register(&self, node: NodeId, close: CancellationToken) -> InboundGuard<'_> {
         let mut entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         entries.last += 1;
-        let place = (node, entries.last);
-        entries.open.insert(place, cut);
-        for (_, older) in entries.open.range((node, 0)..=place).rev().skip(OF_MEMBER_MAX) {
+        let key = (node, entries.last);
+        entries.open.insert(key, close);
+        for (_, older) in entries.open.range((node, 0)..=key).rev().skip(CONNECTIONS_PER_MEMBER_MAX)
+        {
             older.cancel();
         }
-        Entry { inbound: self, place }
+        InboundGuard { inbound: self, key }
     }
 
-    pub(crate) fn cut(&self, node: NodeId) {
+    pub(crate) fn disconnect(&self, node: NodeId) {
         let entries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        for cut in entries.open.range((node, 0)..=(node, u64::MAX)).map(|(_, cut)| cut) {
-            cut.cancel();
+        for close in entries.open.range((node, 0)..=(node, u64::MAX)).map(|(_, close)| close) {
+            close.cancel();
         }
     }
 }
 
-impl Drop for Entry<'_> {
+impl Drop for InboundGuard<'_> {
     fn drop(&mut self) {
         let mut entries = self.inbound.0.lock().unwrap_or_else(PoisonError::into_inner);
-        entries.open.remove(&self.place);
+        entries.open.remove(&self.key);
     }
 }

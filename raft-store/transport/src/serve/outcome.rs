@@ -5,17 +5,19 @@ use std::panic::AssertUnwindSafe;
 use bytes::Bytes;
 use futures_util::FutureExt;
 
-use crate::error::Refusal;
-use crate::frame::Kind;
+use crate::error::PeerRejection;
+use crate::frame::FrameKind;
 
-pub(super) async fn outcome(call: impl Future<Output = Result<Bytes, Refusal>>) -> (Kind, Bytes) {
+pub(super) async fn outcome(
+    call: impl Future<Output = Result<Bytes, PeerRejection>>,
+) -> (FrameKind, Bytes) {
     match AssertUnwindSafe(call).catch_unwind().await {
-        Ok(Ok(answer)) => (Kind::Answer, answer),
-        Ok(Err(refused)) => refusal(&refused),
-        Err(_) => (Kind::Failure, Bytes::new()),
+        Ok(Ok(response)) => (FrameKind::Response, response),
+        Ok(Err(refused)) => rejection_frame(&refused),
+        Err(_) => (FrameKind::Failure, Bytes::new()),
     }
 }
 
-pub(super) fn refusal(refusal: &Refusal) -> (Kind, Bytes) {
-    (Kind::Refusal, postcard::to_stdvec(refusal).expect("strings encode").into())
+pub(super) fn rejection_frame(refusal: &PeerRejection) -> (FrameKind, Bytes) {
+    (FrameKind::Rejection, postcard::to_stdvec(refusal).expect("strings encode").into())
 }

@@ -8,49 +8,49 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::outcome::outcome;
-use crate::channel::Caller;
-use crate::frame::{Kind, invalid};
-use crate::incoming::Incoming;
+use crate::channel::PeerCaller;
+use crate::frame::{FrameKind, invalid};
+use crate::incoming::UploadBody;
 use crate::link::{Reader, Writer};
 use crate::service::Service;
-use crate::session::Session;
+use crate::session::PeerSession;
 
 /// How long to keep reading after an early response. Closing with unread data could reset the
 /// connection before the response arrives.
-const DRAIN_MAX: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) async fn receive(
     service: &Arc<dyn Service>,
-    session: Arc<Session>,
+    session: Arc<PeerSession>,
     mut reader: Reader,
     mut writer: Writer,
 ) -> io::Result<()> {
     let first = tokio::select! {
         first = reader.next() => first?,
-        () = session.cut.cancelled() => None,
+        () = session.close.cancelled() => None,
         () = session.stop.cancelled() => None,
     };
     let Some(first) = first else { return Ok(()) };
-    let Some(Caller::Member(node)) = session.caller() else { return Ok(()) };
-    if first.kind != Kind::Header {
+    let Some(PeerCaller::Member(node)) = session.caller() else { return Ok(()) };
+    if first.kind != FrameKind::Header {
         return Err(invalid(&format!("expected a Header frame, got {:?}", first.kind)));
     }
     let (back, rest) = oneshot::channel();
-    let body = Incoming {
+    let body = UploadBody {
         session: Arc::clone(&session),
         reader: Some(reader),
-        back: Some(back),
+        return_reader: Some(back),
         ended: false,
     };
     let (kind, payload) = outcome(async { service.receive(node, first.payload, body).await }).await;
-    if session.cut.is_cancelled() || session.caller().is_none() {
+    if session.close.is_cancelled() || session.caller().is_none() {
         return Ok(());
     }
-    writer.put(0, kind, &payload).await?;
+    writer.write_frame(0, kind, &payload).await?;
     writer.finish().await?;
     if let Ok(mut reader) = rest.await {
         let drained = async { while let Ok(Some(_)) = reader.next().await {} };
-        let _ = timeout(DRAIN_MAX, drained).await;
+        let _ = timeout(DRAIN_TIMEOUT, drained).await;
     }
     Ok(())
 }

@@ -16,19 +16,19 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::mpsc;
 use tokio_util::io::InspectWriter;
 
-use crate::channel::Lane;
+use crate::channel::Channel;
 use crate::error::SetupError;
 use crate::frame::invalid;
 use crate::identity::{Identity, Roster};
-use crate::link::{ByteStream, Link};
+use crate::link::{AuthenticatedLink, ByteStream};
 use crate::options::Options;
 use crate::peers::Peers;
-use crate::transport::{Expect, Listener, Transport};
+use crate::transport::{ExpectedKey, Listener, Transport};
 
 /// The buffer size of an in-memory connection, per direction.
-const BUFFER: usize = 64 << 10;
+const BUFFER_BYTES: usize = 64 << 10;
 const ADMITTED: u8 = 1;
-const REFUSED: u8 = 0;
+const REJECTED: u8 = 0;
 
 type Connections = mpsc::UnboundedSender<Box<dyn ByteStream>>;
 
@@ -65,7 +65,7 @@ impl MemoryNetwork {
     ) -> Result<Peers, SetupError> {
         let transport =
             MemoryTransport { network: self.clone(), identity, roster: Arc::clone(&roster) };
-        Peers::over(Arc::new(transport), roster, options)
+        Peers::with_transport(Arc::new(transport), roster, options)
     }
 
     /// Returns the number of writes on all connections. On a socket, each would be a system call.
@@ -123,7 +123,8 @@ impl Transport for MemoryTransport {
     fn open<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn ByteStream>>> {
         Box::pin(async move {
             let listener = self.network.listeners().get(address).cloned();
-            let [near, far] = <[_; 2]>::from(duplex(BUFFER)).map(|end| self.network.counted(end));
+            let [near, far] =
+                <[_; 2]>::from(duplex(BUFFER_BYTES)).map(|end| self.network.counted(end));
             let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
             listener.ok_or_else(refused)?.send(far).map_err(|_| refused())?;
             Ok(near)
@@ -133,11 +134,12 @@ impl Transport for MemoryTransport {
     fn connect(
         &self,
         mut stream: Box<dyn ByteStream>,
-        lane: Lane,
-        expect: Expect,
-    ) -> BoxFuture<'_, io::Result<Link>> {
+        channel: Channel,
+        expect: ExpectedKey,
+    ) -> BoxFuture<'_, io::Result<AuthenticatedLink>> {
         Box::pin(async move {
-            let number = Lane::ALL.iter().position(|one| *one == lane).expect("all are in it");
+            let number =
+                Channel::ALL.iter().position(|one| *one == channel).expect("all are in it");
             stream.write_u8(u8::try_from(number).expect("there are four")).await?;
             write_key(&mut stream, &self.key()?).await?;
             // Return the same errors as rustls, because `dial` uses them to recognize a rejection.
@@ -146,27 +148,31 @@ impl Transport for MemoryTransport {
                 return Err(io::Error::other(alert));
             }
             let spki = read_key(&mut stream).await?;
-            if matches!(expect, Expect::Member(node) if self.roster.node(&spki) != Some(node)) {
+            if matches!(expect, ExpectedKey::Member(node) if self.roster.node(&spki) != Some(node))
+            {
                 let wrong = CertificateError::ApplicationVerificationFailure;
                 return Err(io::Error::other(TlsError::InvalidCertificate(wrong)));
             }
-            Ok(Link { lane, spki, stream })
+            Ok(AuthenticatedLink { channel, spki, stream })
         })
     }
 
-    fn accept(&self, mut stream: Box<dyn ByteStream>) -> BoxFuture<'_, io::Result<Link>> {
+    fn accept(
+        &self,
+        mut stream: Box<dyn ByteStream>,
+    ) -> BoxFuture<'_, io::Result<AuthenticatedLink>> {
         Box::pin(async move {
             let number = usize::from(stream.read_u8().await?);
-            let lane = *Lane::ALL.get(number).ok_or_else(|| invalid("unknown channel"))?;
+            let channel = *Channel::ALL.get(number).ok_or_else(|| invalid("unknown channel"))?;
             let spki = read_key(&mut stream).await?;
-            if lane != Lane::Join && self.roster.node(&spki).is_none() {
-                stream.write_u8(REFUSED).await?;
+            if channel != Channel::Join && self.roster.node(&spki).is_none() {
+                stream.write_u8(REJECTED).await?;
                 return Err(invalid("the roster does not have this key"));
             }
             let key = self.key()?;
             stream.write_u8(ADMITTED).await?;
             write_key(&mut stream, &key).await?;
-            Ok(Link { lane, spki, stream })
+            Ok(AuthenticatedLink { channel, spki, stream })
         })
     }
 }

@@ -11,88 +11,89 @@ use tokio::net::TcpListener;
 use tokio::time::sleep;
 
 use super::fixture::{
-    CHUNK, Cloneable as _, PACE, PATIENCE, SERVER, Server, at_once, pair, puppet,
+    CHUNK, SERVER, SharedIdentity as _, TEST_TIMEOUT, TestServer, UPLOAD_TIMEOUTS, pair, promptly,
+    stalled_server,
 };
-use crate::tls::Tls;
-use crate::{CallError, Lane, Lost, NotSent, Options, Refusal, Roster};
+use crate::tls::TlsTransport;
+use crate::{CallError, Channel, NotSent, Options, PeerRejection, ResponseLost, Roster};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_server_is_noticed_at_once_and_found_again() {
     let mut pair = pair(Options::default()).await;
-    let running: Vec<_> = (0..8).map(|_| pair.start(Lane::Raft, "hang")).collect();
-    pair.server.called(8).await;
+    let running: Vec<_> = (0..8).map(|_| pair.start(Channel::Raft, "hang")).collect();
+    pair.server.wait_for_calls(8).await;
     pair.server.kill();
     for running in running {
-        let outcome = at_once(running).await.unwrap();
+        let outcome = promptly(running).await.unwrap();
         assert!(matches!(outcome, Err(CallError::Unknown(_))), "{outcome:?}");
     }
-    let dead = pair.call(Lane::Raft, "hello").await;
+    let dead = pair.call(Channel::Raft, "hello").await;
     assert!(matches!(dead, Err(CallError::NotSent(NotSent::Connect { .. }))), "{dead:?}");
 
     let address = pair.server.address.clone();
     let (identity, options) = (&pair.identities[1], Options::default());
-    pair.server = Server::start_at(&address, identity, &pair.roster, options).await;
+    pair.server = TestServer::start_at(&address, identity, &pair.roster, options).await;
     let answered = async {
-        while let Err(error) = pair.call(Lane::Raft, "hello").await {
+        while let Err(error) = pair.call(Channel::Raft, "hello").await {
             assert!(matches!(error, CallError::NotSent(_)), "{error:?}");
             sleep(Duration::from_millis(5)).await;
         }
     };
-    at_once(answered).await;
+    promptly(answered).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn not_sent_is_said_of_what_stayed_and_unknown_of_what_left() {
+async fn errors_distinguish_unsent_from_sent_requests() {
     let mut pair = pair(Options::default()).await;
     let roster: Arc<dyn Roster> = Arc::new(pair.roster.clone());
-    let tls = Tls::new(pair.identities[1].shared(), &roster).unwrap();
+    let tls = TlsTransport::new(pair.identities[1].shared(), &roster).unwrap();
     let short = Duration::from_millis(300);
 
     // If the server stalls during or just after the TLS handshake, the request is reported as not
     // sent.
     let hole = TcpListener::bind("127.0.0.1:0").await.unwrap();
     pair.server.address = hole.local_addr().unwrap().to_string();
-    let outcome = pair.call_within(short, Lane::Raft, "hello").await;
+    let outcome = pair.call_within(short, Channel::Raft, "hello").await;
     assert!(matches!(outcome, Err(CallError::NotSent(NotSent::Deadline))), "{outcome:?}");
-    let (address, _silent) = puppet(tls.server(Lane::Raft), false).await;
+    let (address, _silent) = stalled_server(tls.server(Channel::Raft), false).await;
     pair.server.address = address;
-    let outcome = pair.call_within(short, Lane::Raft, "hello").await;
+    let outcome = pair.call_within(short, Channel::Raft, "hello").await;
     assert!(matches!(outcome, Err(CallError::NotSent(NotSent::Deadline))), "{outcome:?}");
 
     // The server reads nothing. The first request fills the socket buffers, so the second is never
     // sent.
-    let (address, _deaf) = puppet(tls.server(Lane::Raft), true).await;
+    let (address, _deaf) = stalled_server(tls.server(Channel::Raft), true).await;
     pair.server.address = address;
-    pair.call_within(Duration::from_secs(3), Lane::Raft, "hello").map(drop).await;
+    pair.call_within(Duration::from_secs(3), Channel::Raft, "hello").map(drop).await;
     let large = vec![0; 15 << 20];
-    let (first, second) = tokio::join!(pair.call_within(2 * short, Lane::Raft, large), async {
+    let (first, second) = tokio::join!(pair.call_within(2 * short, Channel::Raft, large), async {
         sleep(short / 2).await;
-        pair.call_within(short, Lane::Raft, "hello").await
+        pair.call_within(short, Channel::Raft, "hello").await
     });
-    assert!(matches!(first, Err(CallError::Unknown(Lost::Deadline))), "{first:?}");
+    assert!(matches!(first, Err(CallError::Unknown(ResponseLost::Deadline))), "{first:?}");
     assert!(matches!(second, Err(CallError::NotSent(NotSent::Deadline))), "{second:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_silent_peer_is_given_up() {
+async fn silent_peer_times_out() {
     let options = Options {
         ping_interval: Duration::from_millis(50),
-        silence_max: Duration::from_millis(400),
+        idle_timeout: Duration::from_millis(400),
         ..Options::default()
     };
     let mut pair = pair(options).await;
-    // Pings keep an idle connection open for longer than `silence_max`.
-    let quiet = pair.start(Lane::Raft, "wait");
+    // Pings keep an idle connection open for longer than `idle_timeout`.
+    let quiet = pair.start(Channel::Raft, "wait");
     sleep(Duration::from_millis(900)).await;
     pair.server.service.gate.add_permits(1);
-    assert_eq!(at_once(quiet).await.unwrap().unwrap(), "wait");
+    assert_eq!(promptly(quiet).await.unwrap().unwrap(), "wait");
 
     let roster: Arc<dyn Roster> = Arc::new(pair.roster.clone());
-    let tls = Tls::new(pair.identities[1].shared(), &roster).unwrap();
-    let (address, _deaf) = puppet(tls.server(Lane::Raft), true).await;
+    let tls = TlsTransport::new(pair.identities[1].shared(), &roster).unwrap();
+    let (address, _deaf) = stalled_server(tls.server(Channel::Raft), true).await;
     pair.server.address = address;
-    let outcome = at_once(pair.call(Lane::Raft, "hello")).await;
-    assert!(matches!(outcome, Err(CallError::Unknown(Lost::Connection(_)))), "{outcome:?}");
+    let outcome = promptly(pair.call(Channel::Raft, "hello")).await;
+    assert!(matches!(outcome, Err(CallError::Unknown(ResponseLost::Connection(_)))), "{outcome:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,12 +106,12 @@ async fn many_callers_share_a_connection() {
                 // Vary the sizes, so that some requests are too large to be coalesced into one
                 // write.
                 let request = format!("{caller}/{round}").repeat(1 + caller % 3 * 1000);
-                let answer = pair.call(Lane::Raft, request.clone()).await.unwrap();
-                assert!(answer == request, "caller {caller} got another's answer");
+                let response = pair.call(Channel::Raft, request.clone()).await.unwrap();
+                assert!(response == request, "caller {caller} got another's answer");
             }
         }
     });
-    at_once(join_all(callers)).await;
+    promptly(join_all(callers)).await;
     assert_eq!(pair.server.calls(), 64 * 50);
 }
 
@@ -120,57 +121,58 @@ async fn frames_may_be_as_large_as_the_limit() {
     let large: Bytes =
         (0..16_u32 << 20).map(|n| (n >> 8).to_le_bytes()[0]).collect::<Vec<_>>().into();
     let calls = [large.clone(), "small".into(), large.clone(), Bytes::new()];
-    let answers = join_all(calls.iter().map(|call| pair.call(Lane::Forward, call.clone()))).await;
-    for (call, answer) in calls.iter().zip(answers) {
-        assert!(answer.unwrap() == *call, "of {} bytes", call.len());
+    let answers =
+        join_all(calls.iter().map(|call| pair.call(Channel::Forward, call.clone()))).await;
+    for (call, response) in calls.iter().zip(answers) {
+        assert!(response.unwrap() == *call, "of {} bytes", call.len());
     }
-    let larger = pair.call(Lane::Forward, vec![0; (16 << 20) + 1]).await;
+    let larger = pair.call(Channel::Forward, vec![0; (16 << 20) + 1]).await;
     assert!(matches!(larger, Err(CallError::NotSent(NotSent::TooLarge { .. }))), "{larger:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_panic_is_an_unknown_outcome_and_ends_nothing_else() {
     let pair = pair(Options::default()).await;
-    let running = pair.start(Lane::Raft, "wait");
-    let outcome = pair.call(Lane::Raft, "panic").await;
-    assert!(matches!(outcome, Err(CallError::Unknown(Lost::PeerFailed))), "{outcome:?}");
+    let running = pair.start(Channel::Raft, "wait");
+    let outcome = pair.call(Channel::Raft, "panic").await;
+    assert!(matches!(outcome, Err(CallError::Unknown(ResponseLost::PeerFailed))), "{outcome:?}");
     pair.server.service.gate.add_permits(1);
-    assert_eq!(at_once(running).await.unwrap().unwrap(), "wait");
+    assert_eq!(promptly(running).await.unwrap().unwrap(), "wait");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn calls_beyond_the_limit_wait_or_are_not_sent() {
     let pair = pair(Options { calls_max: 2, ..Options::default() }).await;
-    let running = [pair.start(Lane::Raft, "wait"), pair.start(Lane::Raft, "wait")];
-    pair.server.called(2).await;
-    let third = pair.call_within(Duration::from_millis(50), Lane::Raft, "hello").await;
+    let running = [pair.start(Channel::Raft, "wait"), pair.start(Channel::Raft, "wait")];
+    pair.server.wait_for_calls(2).await;
+    let third = pair.call_within(Duration::from_millis(50), Channel::Raft, "hello").await;
     assert!(matches!(third, Err(CallError::NotSent(NotSent::Deadline))), "{third:?}");
     pair.server.service.gate.add_permits(1);
-    assert_eq!(at_once(pair.call(Lane::Raft, "hello")).await.unwrap(), "hello");
+    assert_eq!(promptly(pair.call(Channel::Raft, "hello")).await.unwrap(), "hello");
     pair.server.service.gate.add_permits(1);
     for running in running {
-        at_once(running).await.unwrap().unwrap();
+        promptly(running).await.unwrap().unwrap();
     }
 
     // A call that timed out on the client keeps running on the server, and counts against its
     // concurrency limit.
     for _ in 0..2 {
-        let left = pair.call_within(Duration::from_millis(200), Lane::Raft, "hang").await;
-        assert!(matches!(left, Err(CallError::Unknown(Lost::Deadline))), "{left:?}");
+        let left = pair.call_within(Duration::from_millis(200), Channel::Raft, "hang").await;
+        assert!(matches!(left, Err(CallError::Unknown(ResponseLost::Deadline))), "{left:?}");
     }
-    let busy = pair.call(Lane::Raft, "hello").await;
-    assert!(matches!(busy, Err(CallError::Refused(Refusal::Busy))), "{busy:?}");
+    let busy = pair.call(Channel::Raft, "hello").await;
+    assert!(matches!(busy, Err(CallError::Rejected(PeerRejection::Busy))), "{busy:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_answers_what_runs_and_takes_no_more() {
-    let mut pair = pair(Options { drain_timeout: PATIENCE, ..Options::default() }).await;
-    let running = pair.start(Lane::Raft, "wait");
-    pair.server.called(1).await;
+async fn shutdown_finishes_running_calls_and_rejects_new_ones() {
+    let mut pair = pair(Options { drain_timeout: TEST_TIMEOUT, ..Options::default() }).await;
+    let running = pair.start(Channel::Raft, "wait");
+    pair.server.wait_for_calls(1).await;
     pair.server.stop.cancel();
-    let refused = async {
+    let rejected = async {
         loop {
-            match pair.call(Lane::Raft, "hello").await {
+            match pair.call(Channel::Raft, "hello").await {
                 Err(CallError::NotSent(NotSent::Connect { .. })) => break,
                 // Retry: the server is still closing its listener, or its shutdown frame has not
                 // arrived yet.
@@ -179,24 +181,24 @@ async fn a_stop_answers_what_runs_and_takes_no_more() {
             }
         }
     };
-    at_once(refused).await;
+    promptly(rejected).await;
     pair.server.service.gate.add_permits(1);
-    assert_eq!(at_once(running).await.unwrap().unwrap(), "wait");
-    at_once(&mut pair.server.serving).await.unwrap();
+    assert_eq!(promptly(running).await.unwrap().unwrap(), "wait");
+    promptly(&mut pair.server.serving).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn no_lane_waits_for_another() {
+async fn channels_do_not_block_each_other() {
     let pair = pair(Options { calls_max: 1, ..Options::default() }).await;
-    let forward = pair.start(Lane::Forward, "hang");
-    pair.server.called(1).await;
+    let forward = pair.start(Channel::Forward, "hang");
+    pair.server.wait_for_calls(1).await;
     let chunks = stream::repeat_with(|| Ok(Bytes::from_static(&CHUNK)));
-    let upload = pair.client.send(SERVER, &pair.server.address, "".into(), chunks, PACE);
+    let upload = pair.client.send(SERVER, &pair.server.address, "".into(), chunks, UPLOAD_TIMEOUTS);
     tokio::select! {
         outcome = upload => panic!("nobody reads it: {outcome:?}"),
         () = async {
             for _ in 0..100 {
-                at_once(pair.call(Lane::Raft, "hello")).await.unwrap();
+                promptly(pair.call(Channel::Raft, "hello")).await.unwrap();
             }
         } => {}
     }

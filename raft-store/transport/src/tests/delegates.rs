@@ -6,49 +6,51 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
 use tokio::time::Instant;
 
-use super::fixture::{CLIENT, PATIENCE, SERVER, Server};
+use super::fixture::{CLIENT, SERVER, TEST_TIMEOUT, TestServer};
 use crate::testing::{FixedRoster, SoftwareIdentity};
 use crate::{
-    CallError, Identity, Lane, MemoryKey, NodeId, NotSent, Options, Peers, Roster, SignError,
+    CallError, Channel, Identity, MemoryKey, NodeId, NotSent, Options, Peers, Roster, SignError,
 };
 
 /// An identity whose key can be made unavailable, to simulate an HSM outage.
 #[derive(Clone)]
-struct Removable {
+struct RemovableIdentity {
     key: SoftwareIdentity,
     delegate: MemoryKey,
-    is_away: Arc<AtomicBool>,
+    is_unavailable: Arc<AtomicBool>,
 }
 
-impl Removable {
+impl RemovableIdentity {
     fn new() -> Self {
         let delegate = MemoryKey::generate().unwrap();
-        Self { key: SoftwareIdentity::generate(), delegate, is_away: Arc::default() }
+        Self { key: SoftwareIdentity::generate(), delegate, is_unavailable: Arc::default() }
     }
 }
 
-impl Identity for Removable {
+impl Identity for RemovableIdentity {
     fn spki(&self) -> &[u8] {
         self.key.spki()
     }
 
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, SignError> {
-        if self.is_away.load(SeqCst) {
+        if self.is_unavailable.load(SeqCst) {
             return Err(SignError("it is away".into()));
         }
         self.key.sign(message)
     }
 
     fn delegate(&self) -> Option<Arc<dyn Identity>> {
-        self.is_away.load(SeqCst).then(|| Arc::new(self.delegate.clone()) as Arc<dyn Identity>)
+        self.is_unavailable
+            .load(SeqCst)
+            .then(|| Arc::new(self.delegate.clone()) as Arc<dyn Identity>)
     }
 }
 
 /// A member list that also knows some members' fallback keys.
 #[derive(Clone)]
-struct Informed(FixedRoster, Vec<(NodeId, Vec<u8>)>);
+struct DelegateRoster(FixedRoster, Vec<(NodeId, Vec<u8>)>);
 
-impl Roster for Informed {
+impl Roster for DelegateRoster {
     fn node(&self, spki: &[u8]) -> Option<NodeId> {
         let delegate = || self.1.iter().find(|(_, key)| key == spki).map(|(node, _)| *node);
         self.0.node(spki).or_else(delegate)
@@ -60,28 +62,30 @@ impl Roster for Informed {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_without_its_key_reaches_those_who_know_its_delegate() {
-    let (client, server) = (Removable::new(), Removable::new());
+async fn delegate_key_is_accepted_only_if_known() {
+    let (client, server) = (RemovableIdentity::new(), RemovableIdentity::new());
     let members = || FixedRoster::new([(CLIENT, &client.key), (SERVER, &server.key)]);
     let delegates = || {
         vec![(CLIENT, client.delegate.spki().to_vec()), (SERVER, server.delegate.spki().to_vec())]
     };
     for is_known in [true, false] {
         for (client_away, server_away) in [(true, false), (false, true), (true, true)] {
-            client.is_away.store(client_away, SeqCst);
-            server.is_away.store(server_away, SeqCst);
-            let roster = || Informed(members(), if is_known { delegates() } else { Vec::new() });
-            let serving = Server::start(&server, &roster(), Options::default()).await;
+            client.is_unavailable.store(client_away, SeqCst);
+            server.is_unavailable.store(server_away, SeqCst);
+            let roster =
+                || DelegateRoster(members(), if is_known { delegates() } else { Vec::new() });
+            let serving = TestServer::start(&server, &roster(), Options::default()).await;
             let calling =
                 Peers::new(Arc::new(client.clone()), Arc::new(roster()), Options::default());
-            let (deadline, who) = (Instant::now() + PATIENCE, "who".into());
+            let (deadline, who) = (Instant::now() + TEST_TIMEOUT, "who".into());
             let calling = calling.unwrap();
-            let answer = calling.call(SERVER, &serving.address, Lane::Raft, who, deadline).await;
-            match answer {
-                Ok(answer) if is_known => assert_eq!(answer, "Member(1)"),
+            let response =
+                calling.call(SERVER, &serving.address, Channel::Raft, who, deadline).await;
+            match response {
+                Ok(response) if is_known => assert_eq!(response, "Member(1)"),
                 Err(CallError::NotSent(NotSent::WrongKey(_) | NotSent::NotAdmitted(_)))
                     if !is_known => {}
-                answer => panic!("{is_known} {client_away} {server_away}: {answer:?}"),
+                response => panic!("{is_known} {client_away} {server_away}: {response:?}"),
             }
         }
     }

@@ -16,11 +16,11 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::frame::{FrameWriter, Kind, Welcome};
+use crate::frame::{FrameKind, FrameWriter, Welcome};
 use crate::testing::{FixedRoster, SoftwareIdentity};
 use crate::{
-    BoxFuture, CallError, Caller, CancellationToken, Identity, Incoming, Lane, NodeId, Options,
-    Pace, Peers, Refusal, Roster, Service, SignError, UploadCut,
+    BoxFuture, CallError, CancellationToken, Channel, Identity, NodeId, Options, PeerCaller,
+    PeerRejection, Peers, Roster, Service, SignError, UploadAborted, UploadBody, UploadTimeouts,
 };
 
 pub(super) const CLIENT: NodeId = 1;
@@ -31,27 +31,33 @@ pub(super) const SERVER: NodeId = 2;
 pub(super) static CHUNK: [u8; 64 << 10] = [7; 64 << 10];
 
 /// A timeout far longer than any passing test needs.
-pub(super) const PATIENCE: Duration = Duration::from_mins(1);
+pub(super) const TEST_TIMEOUT: Duration = Duration::from_mins(1);
 
-pub(super) const PACE: Pace = Pace { chunk: PATIENCE, answer: PATIENCE };
+pub(super) const UPLOAD_TIMEOUTS: UploadTimeouts =
+    UploadTimeouts { chunk: TEST_TIMEOUT, response: TEST_TIMEOUT };
 
 /// A test service that echoes, waits, hangs, panics or rejects, depending on the request text.
-pub(super) struct Obedient {
+pub(super) struct ScriptedService {
     pub(super) calls: AtomicUsize,
     /// Each permit releases one blocked "wait" request or one upload chunk.
     pub(super) gate: Semaphore,
-    pub(super) uploads: mpsc::UnboundedSender<Result<usize, UploadCut>>,
+    pub(super) uploads: mpsc::UnboundedSender<Result<usize, UploadAborted>>,
 }
 
-impl Service for Obedient {
-    fn call(&self, from: Caller, _: Lane, request: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+impl Service for ScriptedService {
+    fn call(
+        &self,
+        from: PeerCaller,
+        _: Channel,
+        request: Bytes,
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         self.calls.fetch_add(1, SeqCst);
         async move {
             match &request[..] {
                 b"who" => Ok(format!("{from:?}").into()),
                 b"hang" => pending().await,
                 b"panic" => panic!("told to"),
-                b"refuse" => Err(Refusal::Denied("told to".into())),
+                b"refuse" => Err(PeerRejection::Denied("told to".into())),
                 b"wait" => {
                     self.gate.acquire().await.expect("never closed").forget();
                     Ok(request)
@@ -66,11 +72,11 @@ impl Service for Obedient {
         &self,
         _: NodeId,
         header: Bytes,
-        mut body: Incoming,
-    ) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+        mut body: UploadBody,
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         async move {
             if header == "refuse" {
-                return Err(Refusal::Invalid("told to".into()));
+                return Err(PeerRejection::Invalid("told to".into()));
             }
             let mut bytes = 0;
             let outcome = loop {
@@ -84,25 +90,25 @@ impl Service for Obedient {
             self.uploads.send(outcome.clone()).expect("the test holds the receiver");
             outcome
                 .map(|bytes| bytes.to_string().into())
-                .map_err(|cut| Refusal::Unavailable(cut.to_string()))
+                .map_err(|cut| PeerRejection::Unavailable(cut.to_string()))
         }
         .boxed()
     }
 }
 
-pub(super) struct Server {
+pub(super) struct TestServer {
     pub(super) peers: Peers,
     pub(super) address: String,
-    pub(super) service: Arc<Obedient>,
-    pub(super) uploads: mpsc::UnboundedReceiver<Result<usize, UploadCut>>,
+    pub(super) service: Arc<ScriptedService>,
+    pub(super) uploads: mpsc::UnboundedReceiver<Result<usize, UploadAborted>>,
     pub(super) stop: CancellationToken,
     pub(super) serving: JoinHandle<()>,
     pub(super) runtime: Option<Runtime>,
 }
 
-impl Server {
+impl TestServer {
     pub(super) async fn start(
-        identity: &dyn Cloneable,
+        identity: &dyn SharedIdentity,
         roster: &(impl Roster + Clone),
         options: Options,
     ) -> Self {
@@ -111,7 +117,7 @@ impl Server {
 
     pub(super) async fn start_at(
         address: &str,
-        identity: &dyn Cloneable,
+        identity: &dyn SharedIdentity,
         roster: &(impl Roster + Clone),
         options: Options,
     ) -> Self {
@@ -122,7 +128,7 @@ impl Server {
         let listener = listener.await.unwrap().unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let (sender, uploads) = mpsc::unbounded_channel();
-        let service = Arc::new(Obedient {
+        let service = Arc::new(ScriptedService {
             calls: AtomicUsize::new(0),
             gate: Semaphore::new(0),
             uploads: sender,
@@ -143,12 +149,12 @@ impl Server {
         self.service.calls.load(SeqCst)
     }
 
-    pub(super) async fn called(&self, calls: usize) {
+    pub(super) async fn wait_for_calls(&self, calls: usize) {
         until(|| self.calls() >= calls).await;
     }
 }
 
-impl Drop for Server {
+impl Drop for TestServer {
     fn drop(&mut self) {
         if self.runtime.is_some() {
             self.kill();
@@ -156,11 +162,11 @@ impl Drop for Server {
     }
 }
 
-pub(super) trait Cloneable {
+pub(super) trait SharedIdentity {
     fn shared(&self) -> Arc<dyn Identity>;
 }
 
-impl<I: Identity + Clone> Cloneable for I {
+impl<I: Identity + Clone> SharedIdentity for I {
     fn shared(&self) -> Arc<dyn Identity> {
         Arc::new(self.clone())
     }
@@ -168,12 +174,12 @@ impl<I: Identity + Clone> Cloneable for I {
 
 /// An identity that presents one public key but signs with a different key.
 #[derive(Clone)]
-pub(super) struct Liar {
+pub(super) struct MismatchedIdentity {
     pub(super) claims: SoftwareIdentity,
     pub(super) has: SoftwareIdentity,
 }
 
-impl Identity for Liar {
+impl Identity for MismatchedIdentity {
     fn spki(&self) -> &[u8] {
         self.claims.spki()
     }
@@ -184,53 +190,53 @@ impl Identity for Liar {
 }
 
 /// A client and a server that trust each other's keys.
-pub(super) struct Pair {
+pub(super) struct TestPair {
     pub(super) client: Peers,
-    pub(super) server: Server,
+    pub(super) server: TestServer,
     /// The members that the server accepts.
     pub(super) roster: FixedRoster,
     pub(super) identities: [SoftwareIdentity; 2],
 }
 
-pub(super) async fn pair(options: Options) -> Pair {
+pub(super) async fn pair(options: Options) -> TestPair {
     let identities = [SoftwareIdentity::generate(), SoftwareIdentity::generate()];
     let members = || FixedRoster::new([(CLIENT, &identities[0]), (SERVER, &identities[1])]);
     let roster = members();
-    let server = Server::start(&identities[1], &roster, options.clone()).await;
+    let server = TestServer::start(&identities[1], &roster, options.clone()).await;
     let client = Peers::new(identities[0].shared(), Arc::new(members()), options).unwrap();
-    Pair { client, server, roster, identities }
+    TestPair { client, server, roster, identities }
 }
 
-impl Pair {
+impl TestPair {
     pub(super) async fn call(
         &self,
-        lane: Lane,
+        channel: Channel,
         request: impl Into<Bytes>,
     ) -> Result<Bytes, CallError> {
-        self.call_within(PATIENCE, lane, request).await
+        self.call_within(TEST_TIMEOUT, channel, request).await
     }
 
     pub(super) async fn call_within(
         &self,
         time: Duration,
-        lane: Lane,
+        channel: Channel,
         request: impl Into<Bytes>,
     ) -> Result<Bytes, CallError> {
         let deadline = Instant::now() + time;
-        self.client.call(SERVER, &self.server.address, lane, request.into(), deadline).await
+        self.client.call(SERVER, &self.server.address, channel, request.into(), deadline).await
     }
 
     /// Starts a call as a task.
     pub(super) fn start(
         &self,
-        lane: Lane,
+        channel: Channel,
         request: &'static str,
     ) -> JoinHandle<Result<Bytes, CallError>> {
         let (client, address) = (self.client.clone(), self.server.address.clone());
-        let deadline = Instant::now() + PATIENCE;
-        tokio::spawn(
-            async move { client.call(SERVER, &address, lane, request.into(), deadline).await },
-        )
+        let deadline = Instant::now() + TEST_TIMEOUT;
+        tokio::spawn(async move {
+            client.call(SERVER, &address, channel, request.into(), deadline).await
+        })
     }
 }
 
@@ -240,17 +246,20 @@ pub(super) async fn until(mut condition: impl FnMut() -> bool) {
             sleep(Duration::from_millis(2)).await;
         }
     };
-    timeout(PATIENCE, waiting).await.expect("the condition never came true");
+    timeout(TEST_TIMEOUT, waiting).await.expect("the condition never came true");
 }
 
 /// Awaits a future that should complete promptly, and fails the test on timeout.
-pub(super) async fn at_once<T>(what: impl Future<Output = T>) -> T {
-    timeout(PATIENCE / 4, what).await.expect("it was to happen at once")
+pub(super) async fn promptly<T>(what: impl Future<Output = T>) -> T {
+    timeout(TEST_TIMEOUT / 4, what).await.expect("it was to happen at once")
 }
 
 /// Starts a server that completes the TLS handshake, optionally sends a `Welcome` frame, and then
 /// stalls.
-pub(super) async fn puppet(config: Arc<ServerConfig>, welcome: bool) -> (String, JoinHandle<()>) {
+pub(super) async fn stalled_server(
+    config: Arc<ServerConfig>,
+    welcome: bool,
+) -> (String, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let task = tokio::spawn(async move {
@@ -264,7 +273,7 @@ pub(super) async fn puppet(config: Arc<ServerConfig>, welcome: bool) -> (String,
             if welcome {
                 let limits = Welcome { frame_bytes_max: 16 << 20, calls_max: 8 };
                 let limits = postcard::to_stdvec(&limits).unwrap();
-                writer.put(0, Kind::Welcome, &limits).await.unwrap();
+                writer.write_frame(0, FrameKind::Welcome, &limits).await.unwrap();
                 writer.flush().await.unwrap();
             }
             // Keep the connection open without reading from it.

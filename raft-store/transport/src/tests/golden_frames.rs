@@ -6,29 +6,29 @@ use golden::{Codec, Decoded, Suite};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::channel::Lane;
-use crate::error::Refusal;
-use crate::frame::{Frame, FrameReader, FrameWriter, Kind, Welcome};
+use crate::channel::Channel;
+use crate::error::PeerRejection;
+use crate::frame::{Frame, FrameKind, FrameReader, FrameWriter, Welcome};
 
-const CHANNELS: [(&str, Lane); Lane::ALL.len()] = [
-    ("raft", Lane::Raft),
-    ("snapshot", Lane::Snapshot),
-    ("forward", Lane::Forward),
-    ("join", Lane::Join),
+const CHANNELS: [(&str, Channel); Channel::ALL.len()] = [
+    ("raft", Channel::Raft),
+    ("snapshot", Channel::Snapshot),
+    ("forward", Channel::Forward),
+    ("join", Channel::Join),
 ];
 
-const FRAME_KINDS: [(&str, Kind); 11] = [
-    ("welcome", Kind::Welcome),
-    ("request", Kind::Request),
-    ("response", Kind::Answer),
-    ("rejection", Kind::Refusal),
-    ("failure", Kind::Failure),
-    ("ping", Kind::Ping),
-    ("pong", Kind::Pong),
-    ("goodbye", Kind::Goodbye),
-    ("header", Kind::Header),
-    ("chunk", Kind::Chunk),
-    ("end", Kind::End),
+const FRAME_KINDS: [(&str, FrameKind); 11] = [
+    ("welcome", FrameKind::Welcome),
+    ("request", FrameKind::Request),
+    ("response", FrameKind::Response),
+    ("rejection", FrameKind::Rejection),
+    ("failure", FrameKind::Failure),
+    ("ping", FrameKind::Ping),
+    ("pong", FrameKind::Pong),
+    ("goodbye", FrameKind::Goodbye),
+    ("header", FrameKind::Header),
+    ("chunk", FrameKind::Chunk),
+    ("end", FrameKind::End),
 ];
 
 struct Postcard;
@@ -57,14 +57,14 @@ async fn frames_match_the_golden_file() {
         let (id, payload) = (0x0102_0304_0506_0708, b"payload".as_slice());
         let mut bytes = Vec::new();
         let mut writer = FrameWriter::new(&mut bytes);
-        writer.put(id, kind, payload).await.unwrap();
+        writer.write_frame(id, kind, payload).await.unwrap();
         writer.flush().await.unwrap();
         let frame = read_frame(&bytes).await.unwrap();
         assert_eq!((frame.id, frame.kind, &frame.payload[..]), (id, kind, payload), "{name}");
         suite.bytes(&format!("frame.{name}"), &bytes);
     }
     suite.message::<Welcome>("payload.welcome");
-    suite.message::<Refusal>("payload.rejection");
+    suite.message::<PeerRejection>("payload.rejection");
     suite.check(env!("CARGO_MANIFEST_DIR"), "frames.txt");
 }
 

@@ -8,18 +8,18 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::fixture::{CLIENT, Obedient, PATIENCE, SERVER, until};
+use super::fixture::{CLIENT, SERVER, ScriptedService, TEST_TIMEOUT, until};
 use crate::testing::{FixedRoster, MemoryNetwork, SoftwareIdentity};
 use crate::{
-    CallError, Caller, CancellationToken, Identity, Lane, NotSent, Options, Peers, Roster,
+    CallError, CancellationToken, Channel, Identity, NotSent, Options, PeerCaller, Peers, Roster,
 };
 
 const ADDRESS: &str = "server";
 
 /// Serves calls at `ADDRESS` until the test ends.
-fn serve(network: &MemoryNetwork, server: Peers) -> Arc<Obedient> {
+fn serve(network: &MemoryNetwork, server: Peers) -> Arc<ScriptedService> {
     let (calls, gate) = (AtomicUsize::new(0), Semaphore::new(0));
-    let service = Arc::new(Obedient { calls, gate, uploads: mpsc::unbounded_channel().0 });
+    let service = Arc::new(ScriptedService { calls, gate, uploads: mpsc::unbounded_channel().0 });
     let (listener, served) = (network.listen(ADDRESS), service.clone());
     tokio::spawn(async move { server.serve(listener, served, CancellationToken::new()).await });
     service
@@ -27,7 +27,7 @@ fn serve(network: &MemoryNetwork, server: Peers) -> Arc<Obedient> {
 
 #[tokio::test]
 async fn the_roster_decides_in_memory_too() {
-    let [client, server, stranger] = [(); 3].map(|()| SoftwareIdentity::generate());
+    let [client, server, non_member] = [(); 3].map(|()| SoftwareIdentity::generate());
     let roster = FixedRoster::new([(CLIENT, &client), (SERVER, &server)]);
     let network = MemoryNetwork::default();
     let node = |identity: &SoftwareIdentity, roster: &FixedRoster| {
@@ -36,30 +36,30 @@ async fn the_roster_decides_in_memory_too() {
     };
     serve(&network, node(&server, &roster));
 
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     let who = async |peers: &Peers, address: &str| {
-        peers.call(SERVER, address, Lane::Raft, "who".into(), deadline).await
+        peers.call(SERVER, address, Channel::Raft, "who".into(), deadline).await
     };
     assert_eq!(who(&node(&client, &roster), ADDRESS).await.unwrap(), "Member(1)");
     let nowhere = who(&node(&client, &roster), "nowhere").await;
     assert!(matches!(nowhere, Err(CallError::NotSent(NotSent::Connect { .. }))), "{nowhere:?}");
 
-    let impostor = FixedRoster::new([(SERVER, &stranger)]);
+    let impostor = FixedRoster::new([(SERVER, &non_member)]);
     let wrong = who(&node(&client, &impostor), ADDRESS).await;
     assert!(matches!(wrong, Err(CallError::NotSent(NotSent::WrongKey(_)))), "{wrong:?}");
 
-    let unknown = node(&stranger, &roster);
-    let refused = who(&unknown, ADDRESS).await;
-    assert!(matches!(refused, Err(CallError::NotSent(NotSent::NotAdmitted(_)))), "{refused:?}");
-    let introduction = unknown.introduce(ADDRESS, deadline).await.unwrap();
-    assert_eq!(introduction.server_spki, server.spki());
-    let caller = introduction.call("who".into(), deadline).await.unwrap();
-    assert_eq!(caller, format!("{:?}", Caller::Stranger { spki: stranger.spki().to_vec() }));
+    let unknown = node(&non_member, &roster);
+    let rejected = who(&unknown, ADDRESS).await;
+    assert!(matches!(rejected, Err(CallError::NotSent(NotSent::NotAdmitted(_)))), "{rejected:?}");
+    let connection = unknown.connect_for_join(ADDRESS, deadline).await.unwrap();
+    assert_eq!(connection.server_spki, server.spki());
+    let caller = connection.call("who".into(), deadline).await.unwrap();
+    assert_eq!(caller, format!("{:?}", PeerCaller::NonMember { spki: non_member.spki().to_vec() }));
 }
 
 /// Uses one worker thread to mimic a busy node, where no idle worker can steal tasks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn requests_and_answers_that_are_ready_together_are_written_together() {
+async fn requests_and_responses_are_batched() {
     const CALLS: usize = 48;
     let [client, server] = [(); 2].map(|()| SoftwareIdentity::generate());
     let roster = Arc::new(FixedRoster::new([(CLIENT, &client), (SERVER, &server)]));
@@ -68,8 +68,8 @@ async fn requests_and_answers_that_are_ready_together_are_written_together() {
         .map(|it| network.peers(Arc::new(it), roster.clone(), Options::default()).unwrap());
     let service = serve(&network, server);
     let call = move |request: &'static str| {
-        let (client, deadline) = (client.clone(), Instant::now() + PATIENCE);
-        async move { client.call(SERVER, ADDRESS, Lane::Forward, request.into(), deadline).await }
+        let (client, deadline) = (client.clone(), Instant::now() + TEST_TIMEOUT);
+        async move { client.call(SERVER, ADDRESS, Channel::Forward, request.into(), deadline).await }
     };
     call("who").await.unwrap();
 
@@ -77,10 +77,10 @@ async fn requests_and_answers_that_are_ready_together_are_written_together() {
         let before = network.writes();
         let calls: JoinSet<_> = (0..CALLS).map(|_| call("wait")).collect();
         until(|| service.calls.load(Ordering::SeqCst) > CALLS).await;
-        let asked = network.writes();
+        let after_requests = network.writes();
         service.gate.add_permits(CALLS);
         assert!(calls.join_all().await.iter().all(Result::is_ok));
-        [asked - before, network.writes() - asked]
+        [after_requests - before, network.writes() - after_requests]
     });
     let writes = on_the_worker.await.unwrap();
     assert!(writes.iter().all(|writes| (1..CALLS / 4).contains(writes)), "{writes:?}");

@@ -8,49 +8,55 @@ use futures_util::future::join_all;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
-use super::fixture::{PATIENCE, SERVER, pair};
+use super::fixture::{SERVER, TEST_TIMEOUT, pair};
 use crate::testing::{FixedRoster, SoftwareIdentity};
 use crate::{
-    BoxFuture, Bytes, Caller, CancellationToken, Identity, Incoming, Lane, Options, Peers, Refusal,
-    Service, SignError,
+    BoxFuture, Bytes, CancellationToken, Channel, Identity, Options, PeerCaller, PeerRejection,
+    Peers, Service, SignError, UploadBody,
 };
 
-fn alone(identity: Arc<dyn Identity>) -> Peers {
+fn endpoint_without_members(identity: Arc<dyn Identity>) -> Peers {
     Peers::new(identity, Arc::new(FixedRoster::default()), Options::default()).unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_connections_keep_no_member_out() {
     let options =
-        Options { handshakes_max: 4, handshake_timeout: PATIENCE * 2, ..Options::default() };
+        Options { handshakes_max: 4, handshake_timeout: TEST_TIMEOUT * 2, ..Options::default() };
     let pair = pair(options).await;
     let idle = join_all((0..50).map(|_| TcpStream::connect(&pair.server.address))).await;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     pair.client
-        .call(SERVER, &pair.server.address, Lane::Raft, "who".into(), deadline)
+        .call(SERVER, &pair.server.address, Channel::Raft, "who".into(), deadline)
         .await
         .unwrap();
     drop(idle);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stranger_stays_for_a_while_however_much_it_says() {
-    let stranger_time_max = Duration::from_millis(300);
-    let pair = pair(Options { stranger_time_max, ..Options::default() }).await;
-    let (stranger, began) = (alone(Arc::new(SoftwareIdentity::generate())), Instant::now());
-    let server = stranger.introduce(&pair.server.address, began + PATIENCE).await.unwrap();
-    while server.call("who".into(), began + PATIENCE).await.is_ok() {}
-    assert!((stranger_time_max..PATIENCE).contains(&began.elapsed()), "{:?}", began.elapsed());
+async fn non_member_connection_expires_even_if_active() {
+    let non_member_lifetime = Duration::from_millis(300);
+    let pair = pair(Options { non_member_lifetime, ..Options::default() }).await;
+    let (non_member, began) =
+        (endpoint_without_members(Arc::new(SoftwareIdentity::generate())), Instant::now());
+    let server =
+        non_member.connect_for_join(&pair.server.address, began + TEST_TIMEOUT).await.unwrap();
+    while server.call("who".into(), began + TEST_TIMEOUT).await.is_ok() {}
+    assert!(
+        (non_member_lifetime..TEST_TIMEOUT).contains(&began.elapsed()),
+        "{:?}",
+        began.elapsed()
+    );
 }
 
 /// Simulates a slow HSM, and records the peak number of concurrent signatures.
-struct Slow {
+struct SlowHsm {
     key: SoftwareIdentity,
     now: AtomicUsize,
     most: AtomicUsize,
 }
 
-impl Identity for Slow {
+impl Identity for SlowHsm {
     fn spki(&self) -> &[u8] {
         self.key.spki()
     }
@@ -63,26 +69,41 @@ impl Identity for Slow {
     }
 }
 
-impl Service for Slow {
-    fn call(&self, _: Caller, _: Lane, _: Bytes) -> BoxFuture<'_, Result<Bytes, Refusal>> {
-        Box::pin(async { Err(Refusal::Busy) })
+impl Service for SlowHsm {
+    fn call(
+        &self,
+        _: PeerCaller,
+        _: Channel,
+        _: Bytes,
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
+        Box::pin(async { Err(PeerRejection::Busy) })
     }
 
-    fn receive(&self, _: u64, _: Bytes, _: Incoming) -> BoxFuture<'_, Result<Bytes, Refusal>> {
-        Box::pin(async { Err(Refusal::Busy) })
+    fn receive(
+        &self,
+        _: u64,
+        _: Bytes,
+        _: UploadBody,
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
+        Box::pin(async { Err(PeerRejection::Busy) })
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn strangers_get_one_signature_at_a_time() {
-    let slot = Arc::new(Slow { key: SoftwareIdentity::generate(), now: 0.into(), most: 0.into() });
+async fn non_members_get_one_signature_at_a_time() {
+    let slot =
+        Arc::new(SlowHsm { key: SoftwareIdentity::generate(), now: 0.into(), most: 0.into() });
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let (server, service) = (alone(slot.clone()), slot.clone());
+    let (server, service) = (endpoint_without_members(slot.clone()), slot.clone());
     tokio::spawn(async move { server.serve(listener, service, CancellationToken::new()).await });
-    let (stranger, deadline) =
-        (alone(Arc::new(SoftwareIdentity::generate())), Instant::now() + PATIENCE);
-    for introduced in join_all((0..12).map(|_| stranger.introduce(&address, deadline))).await {
+    let (non_member, deadline) = (
+        endpoint_without_members(Arc::new(SoftwareIdentity::generate())),
+        Instant::now() + TEST_TIMEOUT,
+    );
+    for introduced in
+        join_all((0..12).map(|_| non_member.connect_for_join(&address, deadline))).await
+    {
         introduced.unwrap();
     }
     assert_eq!(slot.most.load(Ordering::SeqCst), 1);

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
-use super::fixture::{PATIENCE, SERVER, pair};
-use crate::{Lane, Options};
+use super::fixture::{SERVER, TEST_TIMEOUT, pair};
+use crate::{Channel, Options};
 
 /// Run with `cargo test -p transport --release -- --ignored --nocapture round_trips`.
 #[tokio::test(flavor = "multi_thread")]
@@ -15,15 +15,16 @@ async fn round_trips_on_one_connection() {
     let pair = pair(Options::default()).await;
     for (callers, bytes) in [(1, 256), (64, 256), (64, 4096)] {
         let request = Bytes::from(vec![1; bytes]);
-        pair.call(Lane::Raft, request.clone()).await.unwrap();
+        pair.call(Channel::Raft, request.clone()).await.unwrap();
         let start = Instant::now();
         let calling = (0..callers).map(|_| {
             let (client, address) = (pair.client.clone(), pair.server.address.clone());
             let request = request.clone();
             tokio::spawn(async move {
                 for _ in 0..ROUNDS {
-                    let deadline = Instant::now() + PATIENCE;
-                    let call = client.call(SERVER, &address, Lane::Raft, request.clone(), deadline);
+                    let deadline = Instant::now() + TEST_TIMEOUT;
+                    let call =
+                        client.call(SERVER, &address, Channel::Raft, request.clone(), deadline);
                     call.await.unwrap();
                 }
             })

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use tokio::time::{sleep, timeout};
 
-use super::fixture::{CHUNK, CLIENT, PACE, SERVER, at_once, pair};
-use crate::{CallError, Lost, Options, Refusal, UploadCut};
+use super::fixture::{CHUNK, CLIENT, SERVER, UPLOAD_TIMEOUTS, pair, promptly};
+use crate::{CallError, Options, PeerRejection, ResponseLost, UploadAborted};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upload_goes_as_fast_as_it_is_read() {
@@ -26,7 +26,9 @@ async fn an_upload_goes_as_fast_as_it_is_read() {
     };
     let upload = {
         let (client, address) = (pair.client.clone(), pair.server.address.clone());
-        tokio::spawn(async move { client.send(SERVER, &address, "".into(), chunks, PACE).await })
+        tokio::spawn(async move {
+            client.send(SERVER, &address, "".into(), chunks, UPLOAD_TIMEOUTS).await
+        })
     };
     // Wait until the upload stalls because the socket buffers are full.
     let still = async {
@@ -40,10 +42,10 @@ async fn an_upload_goes_as_fast_as_it_is_read() {
             }
         }
     };
-    assert!(at_once(still).await < CHUNKS, "all of it left, though nobody read");
+    assert!(promptly(still).await < CHUNKS, "all of it left, though nobody read");
 
     pair.server.service.gate.add_permits(CHUNKS * 3);
-    assert_eq!(at_once(upload).await.unwrap().unwrap(), (CHUNKS * CHUNK.len()).to_string());
+    assert_eq!(promptly(upload).await.unwrap().unwrap(), (CHUNKS * CHUNK.len()).to_string());
     assert_eq!(pair.server.uploads.recv().await.unwrap().unwrap(), CHUNKS * CHUNK.len());
 }
 
@@ -55,30 +57,32 @@ async fn an_upload_that_breaks_off_never_looks_whole() {
     let first = || Ok(Bytes::from_static(b"first"));
 
     let vanishing = stream::iter([first()]).chain(stream::pending());
-    let send = pair.client.send(SERVER, &address, "".into(), vanishing, PACE);
+    let send = pair.client.send(SERVER, &address, "".into(), vanishing, UPLOAD_TIMEOUTS);
     timeout(Duration::from_millis(500), send).await.expect_err("it never ends");
-    let seen = at_once(pair.server.uploads.recv()).await.unwrap();
-    assert!(matches!(seen, Err(UploadCut::Vanished(_))), "{seen:?}");
+    let seen = promptly(pair.server.uploads.recv()).await.unwrap();
+    assert!(matches!(seen, Err(UploadAborted::Disconnected(_))), "{seen:?}");
 
     let failing = stream::iter([first(), Err(io::Error::other("disk"))]);
-    let sent = pair.client.send(SERVER, &address, "".into(), failing, PACE).await;
-    assert!(matches!(sent, Err(CallError::Unknown(Lost::Source(_)))), "{sent:?}");
-    let seen = at_once(pair.server.uploads.recv()).await.unwrap();
-    assert!(matches!(seen, Err(UploadCut::Vanished(_))), "{seen:?}");
+    let sent = pair.client.send(SERVER, &address, "".into(), failing, UPLOAD_TIMEOUTS).await;
+    assert!(matches!(sent, Err(CallError::Unknown(ResponseLost::Source(_)))), "{sent:?}");
+    let seen = promptly(pair.server.uploads.recv()).await.unwrap();
+    assert!(matches!(seen, Err(UploadAborted::Disconnected(_))), "{seen:?}");
 
     let endless = stream::repeat_with(|| Ok(Bytes::from_static(&CHUNK)));
-    let sent = pair.client.send(SERVER, &address, "refuse".into(), endless, PACE);
-    let sent = at_once(sent).await;
-    assert!(matches!(sent, Err(CallError::Refused(Refusal::Invalid(_)))), "{sent:?}");
+    let sent = pair.client.send(SERVER, &address, "refuse".into(), endless, UPLOAD_TIMEOUTS);
+    let sent = promptly(sent).await;
+    assert!(matches!(sent, Err(CallError::Rejected(PeerRejection::Invalid(_)))), "{sent:?}");
 
     let stuck = stream::iter([first()]).chain(stream::pending());
-    let (sent, ()) =
-        tokio::join!(pair.client.send(SERVER, &address, "".into(), stuck, PACE), async {
+    let (sent, ()) = tokio::join!(
+        pair.client.send(SERVER, &address, "".into(), stuck, UPLOAD_TIMEOUTS),
+        async {
             sleep(Duration::from_millis(300)).await;
             pair.roster.remove(CLIENT);
-            pair.server.peers.forget(CLIENT);
-        });
+            pair.server.peers.disconnect(CLIENT);
+        }
+    );
     assert!(matches!(sent, Err(CallError::Unknown(_))), "{sent:?}");
-    let seen = at_once(pair.server.uploads.recv()).await.unwrap();
-    assert!(matches!(seen, Err(UploadCut::Removed)), "{seen:?}");
+    let seen = promptly(pair.server.uploads.recv()).await.unwrap();
+    assert!(matches!(seen, Err(UploadAborted::Removed)), "{seen:?}");
 }

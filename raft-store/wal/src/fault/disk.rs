@@ -23,17 +23,17 @@ pub enum Operation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// An I/O error (`EIO`).
-    Broken,
+    Io,
     /// No space left on the device (`ENOSPC`).
     Full,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Disk {
+pub(super) struct DiskState {
     pub(super) inodes: Vec<Inode>,
     pub(super) names: BTreeMap<PathBuf, usize>,
     pub(super) durable_names: BTreeMap<PathBuf, usize>,
-    pub(super) unsynced_names: Vec<Naming>,
+    pub(super) unsynced_names: Vec<DirChange>,
     pub(super) counts: BTreeMap<Operation, u64>,
     pub(super) operations: u64,
     pub(super) crash_at: Option<u64>,
@@ -50,38 +50,38 @@ pub(super) struct Inode {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Naming {
+pub(super) enum DirChange {
     Link(PathBuf, usize),
     Rename(PathBuf, PathBuf),
     Unlink(PathBuf),
 }
 
-impl Disk {
-    pub(super) fn name(&mut self, naming: Naming) {
-        naming.apply(&mut self.names);
-        self.unsynced_names.push(naming);
+impl DiskState {
+    pub(super) fn change_dir(&mut self, change: DirChange) {
+        change.apply(&mut self.names);
+        self.unsynced_names.push(change);
     }
 
     /// Makes the pending changes to this directory durable. As on a journalling file system, a
     /// rename across directories syncs both.
     pub(super) fn sync_names(&mut self, dir: &Path) {
         let mut dirs = vec![dir.to_path_buf()];
-        for naming in &self.unsynced_names {
-            if naming.is_in(&dirs) {
-                dirs.extend(naming.dirs().map(Path::to_path_buf));
+        for change in &self.unsynced_names {
+            if change.is_in(&dirs) {
+                dirs.extend(change.dirs().map(Path::to_path_buf));
             }
         }
         let (durable, rest) = std::mem::take(&mut self.unsynced_names)
             .into_iter()
-            .partition::<Vec<_>, _>(|naming| naming.is_in(&dirs));
-        for naming in durable {
-            naming.apply(&mut self.durable_names);
+            .partition::<Vec<_>, _>(|change| change.is_in(&dirs));
+        for change in durable {
+            change.apply(&mut self.durable_names);
         }
         self.unsynced_names = rest;
     }
 }
 
-impl Naming {
+impl DirChange {
     pub(super) fn apply(&self, names: &mut BTreeMap<PathBuf, usize>) {
         match self {
             Self::Link(path, inode) => {

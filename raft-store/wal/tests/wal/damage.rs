@@ -4,31 +4,31 @@
 use std::path::Path;
 
 use wal::fault::FaultFiles;
-use wal::{Files, Identity, Log, OpenError, Options, Purged};
+use wal::{Files, Log, LogOwner, OpenError, Options, PurgePoint};
 
-use crate::model::{Change, Model, must};
+use crate::model::{Change, LogModel, write_and_wait};
 use crate::{HOUR, IDENTITY, dir, entry, options};
 
 /// Builds a log that has purged, recycled, truncated and full segments.
-fn specimen() -> (FaultFiles, Log) {
+fn sample_log() -> (FaultFiles, Log) {
     let disk = FaultFiles::new();
     let log = Log::create(&dir(), options(&disk, HOUR)).unwrap();
-    must(&log, Change::Vote(b"old".to_vec()));
-    must(&log, Change::Append((1..=30).map(|index| entry(index, 1, 300)).collect()));
-    must(&log, Change::Purge(Purged { index: 16, term: 1, note: b"note".to_vec() }));
-    must(&log, Change::Truncate(Some(26)));
-    must(&log, Change::Append((27..=32).map(|index| entry(index, 2, 300)).collect()));
+    write_and_wait(&log, Change::Vote(b"old".to_vec()));
+    write_and_wait(&log, Change::Append((1..=30).map(|index| entry(index, 1, 300)).collect()));
+    write_and_wait(&log, Change::Purge(PurgePoint { index: 16, term: 1, note: b"note".to_vec() }));
+    write_and_wait(&log, Change::Truncate(Some(26)));
+    write_and_wait(&log, Change::Append((27..=32).map(|index| entry(index, 2, 300)).collect()));
     log.save_committed(b"committed".to_vec());
-    must(&log, Change::Append(vec![entry(33, 2, 10)]));
-    must(&log, Change::Vote(b"new".to_vec()));
+    write_and_wait(&log, Change::Append(vec![entry(33, 2, 10)]));
+    write_and_wait(&log, Change::Vote(b"new".to_vec()));
     (disk, log)
 }
 
 /// Opens the log on a corrupted disk. Returns its contents, or `None` if the corruption was
 /// reported.
-fn verdict(image: &FaultFiles, what: &str) -> Option<Model> {
+fn try_open(image: &FaultFiles, what: &str) -> Option<LogModel> {
     match Log::open(&dir(), options(image, HOUR)) {
-        Ok((log, _)) => Some(Model::of(&log)),
+        Ok((log, _)) => Some(LogModel::of(&log)),
         Err(OpenError::Damaged { advice, .. }) => {
             assert!(!advice.is_empty());
             None
@@ -68,21 +68,21 @@ fn damage(disk: &FaultFiles, mut check: impl FnMut(&FaultFiles, &str, &Path)) {
             try_with(bytes[..page].to_vec(), format!("cut at {page}"));
         }
         let image = image.after_restart();
-        image.lose(&path);
+        image.delete(&path);
         check(&image, &format!("{name}: lost"), &path);
     }
 }
 
 #[test]
 fn damage_to_a_log_at_rest_is_refused_or_harmless() {
-    let (disk, log) = specimen();
-    let whole = Model::of(&log);
+    let (disk, log) = sample_log();
+    let whole = LogModel::of(&log);
     log.close().unwrap();
     assert!(disk.paths().len() >= 5, "{:?}", disk.paths());
     let (mut refused, mut intact) = (0, 0);
     damage(&disk, |image, what, path| {
         let segment = path.to_str().unwrap().contains("segment");
-        match verdict(image, what) {
+        match try_open(image, what) {
             Some(found) => {
                 assert_eq!(found, whole, "{what}");
                 assert!(!(segment && what.contains("cut")), "{what}: a cut is seen");
@@ -96,12 +96,12 @@ fn damage_to_a_log_at_rest_is_refused_or_harmless() {
 
 #[test]
 fn damage_above_the_marker_trims_the_last_batch_at_most() {
-    let (disk, log) = specimen();
+    let (disk, log) = sample_log();
     // Append two batches beyond the durable position recorded in the tail marker.
-    must(&log, Change::Append((34..=35).map(|index| entry(index, 3, 40)).collect()));
-    let marked = Model::of(&log);
-    must(&log, Change::Append((36..=38).map(|index| entry(index, 3, 40)).collect()));
-    let whole = Model::of(&log);
+    write_and_wait(&log, Change::Append((34..=35).map(|index| entry(index, 3, 40)).collect()));
+    let marked = LogModel::of(&log);
+    write_and_wait(&log, Change::Append((36..=38).map(|index| entry(index, 3, 40)).collect()));
+    let whole = LogModel::of(&log);
     let mut expected = vec![whole.clone()];
     for last in (35..38).rev() {
         let mut shorter = whole.clone();
@@ -111,7 +111,7 @@ fn damage_above_the_marker_trims_the_last_batch_at_most() {
     assert_eq!(expected[3], marked);
     let mut trimmed = 0;
     damage(&disk, |image, what, _| {
-        if let Some(found) = verdict(image, what) {
+        if let Some(found) = try_open(image, what) {
             if what.contains("zeros") {
                 // A zeroed range can silently drop both batches after the tail marker, but nothing
                 // before it.
@@ -129,21 +129,21 @@ fn damage_above_the_marker_trims_the_last_batch_at_most() {
 
 #[test]
 fn a_foreign_or_mixed_directory_is_refused() {
-    let (disk, log) = specimen();
+    let (disk, log) = sample_log();
     log.close().unwrap();
     let other = Options {
-        identity: Identity { node: 4, ..IDENTITY },
+        identity: LogOwner { node: 4, ..IDENTITY },
         ..options(&disk.after_restart(), HOUR)
     };
-    assert!(matches!(Log::open(&dir(), other), Err(OpenError::Foreign { .. })));
+    assert!(matches!(Log::open(&dir(), other), Err(OpenError::WrongOwner { .. })));
 
     // Replace each segment in turn with one from a different log that has the same node ID.
-    let (twin, log) = specimen();
+    let (twin, log) = sample_log();
     log.close().unwrap();
     for path in disk.paths().iter().filter(|path| path.to_str().unwrap().contains("segment")) {
         let image = disk.after_restart();
         image.put(path, twin.bytes(path).unwrap());
-        let found = verdict(&image, "a twin's segment");
+        let found = try_open(&image, "a twin's segment");
         // An older segment from the other log can go unnoticed if its metadata matches. The newest
         // cannot, because the tail marker records its salt.
         let newest =
@@ -155,7 +155,7 @@ fn a_foreign_or_mixed_directory_is_refused() {
 
 #[test]
 fn an_entry_damaged_while_the_log_is_open_is_not_read() {
-    let (disk, log) = specimen();
+    let (disk, log) = sample_log();
     let newest = disk.paths().into_iter().filter(|p| p.to_str().unwrap().contains("segment"));
     assert!(log.read(17..=18).is_ok());
     for path in newest {

@@ -4,13 +4,13 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use wal::fault::{Failure, FaultFiles, Random, Unsynced};
-use wal::{Log, Recovered, WriteError};
+use wal::{Log, RecoveredLog, WriteError};
 
-use crate::model::{Change, Model, Outcome, Step, history, must, request};
+use crate::model::{Change, LogModel, Outcome, Step, history, request, write_and_wait};
 use crate::{HOUR, dir, entry, options};
 
 /// The writes that a test run submitted before the simulated crash.
-struct Run {
+struct RunRecord {
     changes: Vec<Change>,
     /// How many of the submitted changes, counted from the first, were acknowledged.
     acknowledged: usize,
@@ -18,11 +18,11 @@ struct Run {
 }
 
 /// Runs the steps until one fails. Only some writes are awaited, so that the others form batches.
-fn run(disk: &FaultFiles, steps: &[Step], seed: u64) -> Run {
+fn run(disk: &FaultFiles, steps: &[Step], seed: u64) -> RunRecord {
     let idle = if seed.is_multiple_of(2) { Duration::ZERO } else { HOUR };
     let mut random = Random(seed);
-    let mut model = Model::default();
-    let mut run = Run { changes: Vec::new(), acknowledged: 0, created: false };
+    let mut model = LogModel::default();
+    let mut run = RunRecord { changes: Vec::new(), acknowledged: 0, created: false };
     let Ok(mut log) = Log::create(&dir(), options(disk, idle)) else { return run };
     run.created = true;
     let (sender, outcomes) = mpsc::channel::<Outcome>();
@@ -63,11 +63,11 @@ fn run(disk: &FaultFiles, steps: &[Step], seed: u64) -> Run {
     run
 }
 
-impl Run {
+impl RunRecord {
     /// Returns every valid log state after recovery: all acknowledged writes, plus any prefix of
     /// the others.
-    fn outcomes(&self) -> Vec<Model> {
-        let mut model = Model::default();
+    fn outcomes(&self) -> Vec<LogModel> {
+        let mut model = LogModel::default();
         let mut outcomes = Vec::new();
         for (number, change) in self.changes.iter().enumerate() {
             if number >= self.acknowledged {
@@ -104,7 +104,7 @@ impl Run {
         candidates.contains(&committed)
     }
 
-    fn check(&self, found: &Model, recovered: &Recovered, replay: &str) {
+    fn check(&self, found: &LogModel, recovered: &RecoveredLog, replay: &str) {
         assert!(self.outcomes().contains(found), "{replay}: lost or made up\n{found:?}");
         assert!(self.may_be_committed(recovered.committed.as_ref()), "{replay}: committed");
     }
@@ -134,14 +134,14 @@ fn a_crash_at_every_operation_loses_nothing_acknowledged() {
 
 /// Checks that the log recovers correctly from a crashed disk. Returns whether a torn tail was
 /// trimmed.
-fn check_crash(run: &Run, disk: &FaultFiles, replay: &str) -> bool {
+fn check_crash(run: &RunRecord, disk: &FaultFiles, replay: &str) -> bool {
     let image = disk.after_restart();
     let (log, recovered) = match Log::open(&dir(), options(&image, HOUR)) {
         Ok(opened) => opened,
         Err(_) if !run.created => return false,
         Err(error) => panic!("{replay}: {error}"),
     };
-    let mut model = Model::of(&log);
+    let mut model = LogModel::of(&log);
     run.check(&model, &recovered, replay);
 
     // Crash again during recovery, which must not lose acknowledged writes either.
@@ -153,7 +153,7 @@ fn check_crash(run: &Run, disk: &FaultFiles, replay: &str) -> bool {
     let again = again.after_crash(Unsynced::Torn(random.below(u64::MAX)));
     let (twice, recovered_twice) = Log::open(&dir(), options(&again, HOUR))
         .unwrap_or_else(|error| panic!("{replay}: {error}"));
-    run.check(&Model::of(&twice), &recovered_twice, &format!("{replay}, twice"));
+    run.check(&LogModel::of(&twice), &recovered_twice, &format!("{replay}, twice"));
 
     // Overwrite the end of the log with shorter entries, and check that no discarded entry
     // reappears after another crash.
@@ -164,22 +164,22 @@ fn check_crash(run: &Run, disk: &FaultFiles, replay: &str) -> bool {
     ] {
         let change = step.change(&model, 1000).unwrap();
         model.apply(&change);
-        must(&log, change);
+        write_and_wait(&log, change);
     }
     let (reopened, _) = Log::open(&dir(), options(&image.after_crash(Unsynced::Lost), HOUR))
         .unwrap_or_else(|error| panic!("{replay}, after more: {error}"));
-    assert_eq!(Model::of(&reopened), model, "{replay}, after more");
+    assert_eq!(LogModel::of(&reopened), model, "{replay}, after more");
     recovered.trimmed_bytes > 0
 }
 
 /// If the first of three records in a batch is torn, all three are trimmed. Writing a new entry of
 /// the same size must not revive the other two.
 #[test]
-fn what_was_trimmed_never_becomes_valid_again() {
+fn trimmed_records_never_become_valid_again() {
     let disk = FaultFiles::new();
     let log = Log::create(&dir(), options(&disk, HOUR)).unwrap();
-    must(&log, Change::Append(vec![entry(1, 1, 40)]));
-    must(&log, Change::Append((2..=4).map(|index| entry(index, 1, 40)).collect()));
+    write_and_wait(&log, Change::Append(vec![entry(1, 1, 40)]));
+    write_and_wait(&log, Change::Append((2..=4).map(|index| entry(index, 1, 40)).collect()));
     let path = dir().join("segment-0000000001.wal");
     let mut bytes = disk.bytes(&path).unwrap();
     let torn = bytes.windows(40).position(|window| window == entry(2, 1, 40).payload).unwrap();
@@ -188,7 +188,7 @@ fn what_was_trimmed_never_becomes_valid_again() {
     let disk = disk.after_restart();
     let (log, recovered) = Log::open(&dir(), options(&disk, HOUR)).unwrap();
     assert_eq!((recovered.last, recovered.trimmed_bytes), (Some((1, 1)), 3 * 80));
-    must(&log, Change::Append(vec![entry(2, 1, 40)]));
+    write_and_wait(&log, Change::Append(vec![entry(2, 1, 40)]));
     let (log, recovered) =
         Log::open(&dir(), options(&disk.after_crash(Unsynced::Lost), HOUR)).unwrap();
     assert_eq!(recovered.last, Some((2, 1)));
@@ -202,7 +202,7 @@ fn an_error_is_final_and_loses_nothing_acknowledged() {
         let whole = FaultFiles::new();
         run(&whole, &steps, seed);
         for operation in 0..whole.operations() {
-            for failure in [Failure::Broken, Failure::Full] {
+            for failure in [Failure::Io, Failure::Full] {
                 let replay = format!("seed {seed}, {failure:?} at {operation}");
                 let disk = FaultFiles::new();
                 disk.fail_at(operation, failure);
@@ -216,23 +216,23 @@ fn an_error_is_final_and_loses_nothing_acknowledged() {
                     continue;
                 }
                 let (log, recovered) = opened.unwrap_or_else(|error| panic!("{replay}: {error}"));
-                let found = Model::of(&log);
+                let found = LogModel::of(&log);
                 run.check(&found, &recovered, &replay);
                 let lost = restarted.after_crash(Unsynced::Lost);
                 let (log, _) = Log::open(&dir(), options(&lost, HOUR))
                     .unwrap_or_else(|error| panic!("{replay}, power lost: {error}"));
-                assert_eq!(Model::of(&log), found, "{replay}, power lost");
+                assert_eq!(LogModel::of(&log), found, "{replay}, power lost");
             }
         }
     }
 }
 
 #[test]
-fn a_stopped_log_takes_nothing_more() {
+fn failed_log_rejects_further_writes() {
     let disk = FaultFiles::new();
     let log = Log::create(&dir(), options(&disk, HOUR)).unwrap();
-    must(&log, Change::Append(vec![entry(1, 1, 16)]));
-    disk.fail_at(disk.operations() + 1, Failure::Broken);
+    write_and_wait(&log, Change::Append(vec![entry(1, 1, 16)]));
+    disk.fail_at(disk.operations() + 1, Failure::Io);
     let (sender, outcomes) = mpsc::channel();
     let waiting = sender.clone();
     log.on_durable(2, Box::new(move |outcome| waiting.send((9, outcome)).unwrap()));
@@ -255,7 +255,7 @@ fn a_stopped_log_takes_nothing_more() {
 fn a_full_disk_stops_the_log_only_when_a_segment_is_needed() {
     let disk = FaultFiles::new();
     let log = Log::create(&dir(), options(&disk, HOUR)).unwrap();
-    disk.limit(Some(0));
+    disk.set_capacity(Some(0));
     let (sender, outcomes) = mpsc::channel();
     let mut last = 0;
     let error = loop {
@@ -268,8 +268,8 @@ fn a_full_disk_stops_the_log_only_when_a_segment_is_needed() {
     assert!(last > 20, "{last}: the segment had room");
     assert!(matches!(error, WriteError::Poisoned { .. }));
     drop(log);
-    disk.limit(None);
+    disk.set_capacity(None);
     let (log, _) = Log::open(&dir(), options(&disk, HOUR)).unwrap();
     assert!(log.durable_index() >= last);
-    must(&log, Change::Append(vec![entry(log.durable_index() + 1, 1, 100)]));
+    write_and_wait(&log, Change::Append(vec![entry(log.durable_index() + 1, 1, 100)]));
 }

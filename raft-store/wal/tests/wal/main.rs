@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use wal::fault::FaultFiles;
-use wal::{Entry, Files, Identity, Options};
+use wal::{Entry, Files, LogOwner, Options};
 
-const IDENTITY: Identity = Identity { cluster: [7; 16], node: 3 };
+const IDENTITY: LogOwner = LogOwner { cluster: [7; 16], node: 3 };
 const HOUR: Duration = Duration::from_hours(1);
 
 fn dir() -> PathBuf {

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 
 use proptest::prelude::*;
 use wal::fault::Random;
-use wal::{Entry, Log, Purged, WriteError};
+use wal::{Entry, Log, PurgePoint, WriteError};
 
 use crate::entry;
 
@@ -13,20 +13,20 @@ use crate::entry;
 pub(crate) enum Change {
     Append(Vec<Entry>),
     Committed(Vec<u8>),
-    Purge(Purged),
+    Purge(PurgePoint),
     Truncate(Option<u64>),
     Vote(Vec<u8>),
 }
 
 /// The expected contents of a log. The commit position is left out, because it is saved lazily.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct Model {
+pub(crate) struct LogModel {
     pub(crate) vote: Option<Vec<u8>>,
-    pub(crate) purged: Option<Purged>,
+    pub(crate) purged: Option<PurgePoint>,
     pub(crate) entries: BTreeMap<u64, Entry>,
 }
 
-impl Model {
+impl LogModel {
     pub(crate) fn apply(&mut self, change: &Change) {
         match change.clone() {
             Change::Append(entries) => {
@@ -75,7 +75,7 @@ pub(crate) enum Step {
 
 impl Step {
     /// Turns this step into a concrete write. `number` makes its data unique.
-    pub(crate) fn change(&self, model: &Model, number: u64) -> Option<Change> {
+    pub(crate) fn change(&self, model: &LogModel, number: u64) -> Option<Change> {
         let next = model.next();
         let bytes = number.to_le_bytes().to_vec();
         let floor = model.purged.as_ref().map_or(0, |purged| purged.index);
@@ -90,7 +90,7 @@ impl Step {
                 if index <= floor {
                     return None;
                 }
-                Change::Purge(Purged { index, term: number, note: bytes })
+                Change::Purge(PurgePoint { index, term: number, note: bytes })
             }
             Self::Truncate { back } => {
                 Change::Truncate(Some((next - 1).saturating_sub(back).max(floor)))
@@ -140,7 +140,7 @@ pub(crate) type Outcome = (usize, Result<(), WriteError>);
 
 pub(crate) fn request(log: &Log, change: Change, number: usize, outcomes: &mpsc::Sender<Outcome>) {
     let outcomes = outcomes.clone();
-    let done: wal::Done = Box::new(move |outcome| {
+    let done: wal::WriteCallback = Box::new(move |outcome| {
         let _ = outcomes.send((number, outcome));
     });
     match change {
@@ -155,7 +155,7 @@ pub(crate) fn request(log: &Log, change: Change, number: usize, outcomes: &mpsc:
     }
 }
 
-pub(crate) fn must(log: &Log, change: Change) {
+pub(crate) fn write_and_wait(log: &Log, change: Change) {
     let (sender, outcomes) = mpsc::channel();
     request(log, change, 0, &sender);
     outcomes.recv().expect("done is called").1.expect("it succeeds");

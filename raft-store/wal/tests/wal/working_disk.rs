@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use wal::fault::{FaultFiles, Operation, Unsynced};
-use wal::{Entry, Log, OpenError, Options, Purged, WriteError};
+use wal::{Entry, Log, OpenError, Options, PurgePoint, WriteError};
 
-use crate::model::{Change, Model, Step, history, must, request, step};
+use crate::model::{Change, LogModel, Step, history, request, step, write_and_wait};
 use crate::{HOUR, IDENTITY, dir, entry, options};
 
 fn follows_the_model(steps: &[Step], reopen: impl Fn(Option<Log>) -> Log) {
     let mut log = reopen(None);
-    let mut model = Model::default();
+    let mut model = LogModel::default();
     let mut committed = None;
     for (number, step) in (1..).zip(steps) {
         if let Step::Reopen = step {
@@ -24,18 +24,18 @@ fn follows_the_model(steps: &[Step], reopen: impl Fn(Option<Log>) -> Log) {
             if let Change::Committed(bytes) = &change {
                 committed = Some(bytes.clone());
             }
-            must(&log, change);
+            write_and_wait(&log, change);
         }
-        assert_eq!(Model::of(&log), model, "after step {number}");
+        assert_eq!(LogModel::of(&log), model, "after step {number}");
     }
-    assert_eq!(Model::of(&reopen(Some(log))), model, "after the last");
+    assert_eq!(LogModel::of(&reopen(Some(log))), model, "after the last");
 }
 
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_log_is_what_was_done_to_it(steps in prop::collection::vec(step(), 1..60)) {
+    fn log_matches_the_model(steps in prop::collection::vec(step(), 1..60)) {
         let disk = FaultFiles::new();
         follows_the_model(&steps, |log| match log {
             None => Log::create(&dir(), options(&disk, Duration::ZERO)).unwrap(),
@@ -70,7 +70,7 @@ fn sixty_four_writers_share_their_syncs() {
     let disk = FaultFiles::new();
     let log = Log::create(&dir(), options(&disk, HOUR)).unwrap();
     let before = log.stats();
-    disk.slow(Operation::Sync, Duration::from_millis(2));
+    disk.set_delay(Operation::Sync, Duration::from_millis(2));
     let (sender, outcomes) = mpsc::channel();
     for index in 1..=64 {
         request(&log, Change::Append(vec![entry(index, 1, 16)]), 0, &sender);
@@ -88,7 +88,7 @@ fn sixty_four_writers_share_their_syncs() {
 fn the_marker_follows_when_the_log_falls_idle() {
     let disk = FaultFiles::new();
     let log = Log::create(&dir(), options(&disk, Duration::from_millis(10))).unwrap();
-    must(&log, Change::Append(vec![entry(1, 1, 16)]));
+    write_and_wait(&log, Change::Append(vec![entry(1, 1, 16)]));
     while !marked(&disk, 1) {
         std::thread::yield_now();
     }
@@ -99,7 +99,7 @@ fn after_a_large_batch_the_marker_waits_longer_for_the_next() {
     let (disk, idle) = (FaultFiles::new(), Duration::from_millis(20));
     let options = Options { segment_bytes: 64 << 10, ..options(&disk, idle) };
     let (log, began) = (Log::create(&dir(), options).unwrap(), Instant::now());
-    must(&log, Change::Append(vec![entry(1, 1, 4096)]));
+    write_and_wait(&log, Change::Append(vec![entry(1, 1, 4096)]));
     while !marked(&disk, 1) {
         std::thread::yield_now();
     }
@@ -145,9 +145,12 @@ fn segments_are_recycled_and_readers_do_not_notice() {
         }
     });
     for index in 1..=600 {
-        must(&log, Change::Append(vec![entry(index, 1, 300)]));
+        write_and_wait(&log, Change::Append(vec![entry(index, 1, 300)]));
         if index % 20 == 0 && index < 600 {
-            must(&log, Change::Purge(Purged { index: index - 5, term: 1, note: vec![] }));
+            write_and_wait(
+                &log,
+                Change::Purge(PurgePoint { index: index - 5, term: 1, note: vec![] }),
+            );
         }
     }
     reader.join().unwrap();
@@ -158,7 +161,7 @@ fn segments_are_recycled_and_readers_do_not_notice() {
     // them.
     let (reopened, _) =
         Log::open(&dir(), options(&disk.after_crash(Unsynced::Lost), HOUR)).unwrap();
-    assert_eq!(Model::of(&reopened), Model::of(&log));
+    assert_eq!(LogModel::of(&reopened), LogModel::of(&log));
 }
 
 #[test]
@@ -168,9 +171,9 @@ fn reading_and_waiting() {
     let (sender, outcomes) = mpsc::channel();
     let waiting = sender.clone();
     log.on_durable(3, Box::new(move |outcome| waiting.send((3, outcome)).unwrap()));
-    must(&log, Change::Append((1..=2).map(|index| entry(index, 1, 400)).collect()));
+    write_and_wait(&log, Change::Append((1..=2).map(|index| entry(index, 1, 400)).collect()));
     assert!(outcomes.try_recv().is_err());
-    must(&log, Change::Append((3..=9).map(|index| entry(index, 2, 400)).collect()));
+    write_and_wait(&log, Change::Append((3..=9).map(|index| entry(index, 2, 400)).collect()));
     assert!(matches!(outcomes.recv(), Ok((3, Ok(())))));
     log.on_durable(9, Box::new(move |outcome| sender.send((9, outcome)).unwrap()));
     assert!(matches!(outcomes.try_recv(), Ok((9, Ok(())))), "at once");
@@ -185,7 +188,7 @@ fn reading_and_waiting() {
     request(&log, Change::Append(vec![entry(11, 2, 1)]), 0, &sender);
     let refused = outcomes.recv().unwrap().1;
     assert!(matches!(refused, Err(WriteError::OutOfOrder { expected: 10, found: 11 })));
-    must(&log, Change::Append(vec![entry(10, 2, 1)]));
+    write_and_wait(&log, Change::Append(vec![entry(10, 2, 1)]));
     let other = log.clone();
     log.close().unwrap();
     request(&other, Change::Append(vec![entry(11, 2, 1)]), 0, &sender);

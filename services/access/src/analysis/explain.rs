@@ -3,59 +3,62 @@
 
 use std::sync::Arc;
 
-use model::{Holder, Principal, view};
+use model::{Principal, RoleHolder, view};
 use model_types::limits::GROUPS_MAX;
-use model_types::{Action, Algorithm, KeyName, Level, Purpose, Right, Scope, Time};
-use pipeline::{Caller, Context, Error, Invocation, Place, Seen, Sight, Site};
-use policy::{Effect, Match, Mentions, Policy};
+use model_types::{Action, Algorithm, KeyName, Purpose, Right, Scope, ScopeLevel, Time};
+use pipeline::{
+    AuthorizationContext, Caller, Context, Error, ProtectedResource, ReadResponse, RequestContext,
+    RequestTarget,
+};
+use policy::{AttributeSet, Effect, Policy, PolicyMatch};
 
-use crate::validate;
 use crate::messages::{self, CallContext, Reason};
-use crate::policies::check_key;
-use crate::service::Access;
+use crate::policies::check_key_exists;
+use crate::service::AccessService;
+use crate::validate;
 use crate::{bindings, render};
 
 /// A hypothetical request whose authorization is evaluated without performing it.
-pub(crate) struct Supposed<'a> {
+pub(crate) struct HypotheticalRequest<'a> {
     pub(crate) right: Right,
-    pub(crate) site: Site,
+    pub(crate) site: ProtectedResource,
     pub(crate) context: Context<'a>,
     /// The context attributes that the caller supplied.
-    pub(crate) known: Mentions,
+    pub(crate) known: AttributeSet,
     /// Whether the caller may also read cluster-wide policies.
-    sees_cluster: bool,
+    can_read_cluster_policies: bool,
 }
 
-impl Access {
+impl AccessService {
     /// Evaluates a hypothetical request, and returns the decision with its reasons.
     pub async fn explain(
         &self,
-        invocation: &mut Invocation,
-        asked: &messages::Explain,
-    ) -> Result<Seen<messages::Explanation>, Error> {
-        self.note_groups_for(invocation).await;
-        let context = asked.context.clone().unwrap_or_default();
-        let look = |sight: &Sight<'_>| {
-            let call = Supposed::of(sight, &asked.action, &context)?;
-            explain(sight, &call, &whom(sight, asked, &context)?)
+        request: &mut RequestContext,
+        params: &messages::Explain,
+    ) -> Result<ReadResponse<messages::Explanation>, Error> {
+        self.flush_observed_groups(request).await;
+        let context = params.context.clone().unwrap_or_default();
+        let read = |authz: &AuthorizationContext<'_>| {
+            let call = HypotheticalRequest::new(authz, &params.action, &context)?;
+            explain(authz, &call, &resolve_caller(authz, params, &context)?)
         };
-        self.read(invocation, look).await
+        self.read(request, read).await
     }
 
     /// On the leader, commits recently observed group memberships, so that the analysis includes
     /// the latest callers.
-    pub(crate) async fn note_groups_for(&self, invocation: &Invocation) {
-        if !invocation.stale && self.local.is_leader() {
-            drop(self.note_groups().await);
+    pub(crate) async fn flush_observed_groups(&self, request: &RequestContext) {
+        if !request.stale && self.local.is_leader() {
+            drop(self.record_groups().await);
         }
     }
 }
 
-impl<'a> Supposed<'a> {
-    pub(crate) fn of(
-        sight: &Sight<'_>,
+impl<'a> HypotheticalRequest<'a> {
+    pub(crate) fn new(
+        authz: &AuthorizationContext<'_>,
         action: &str,
-        given: &'a CallContext,
+        input: &'a CallContext,
     ) -> Result<Self, Error> {
         let right = action.parse().ok().or_else(|| action.parse().ok().and_then(Action::right));
         let right: Right = right.ok_or_else(|| {
@@ -65,120 +68,128 @@ impl<'a> Supposed<'a> {
                  group",
             )
         })?;
-        check_key(sight)?;
-        let place = match sight.request().about.key() {
+        check_key_exists(authz)?;
+        let place = match authz.request().attributes.key() {
             // No key was specified, so use a placeholder key that has no labels or policies.
-            None if right.levels() == [Level::Key] => Place::Key(
+            None if right.levels() == [ScopeLevel::Key] => RequestTarget::Key(
                 KeyName::new("0".repeat(KeyName::MAX)).expect("digits are a valid key name"),
             ),
-            None | Some(_) => sight.request().about.place.clone(),
+            None | Some(_) => authz.request().attributes.place.clone(),
         };
-        let scope = place.scope(right, &sight.request().namespace);
-        let asking = sight.request().action.right().ok_or(Error::Forbidden)?;
+        let scope = place.scope(right, &authz.request().namespace);
+        let required_right = authz.request().action.right().ok_or(Error::Forbidden)?;
         if scope == Scope::Cluster {
-            sight.permit(asking, &scope, sight.context())?;
+            authz.require(required_right, &scope, authz.policy_context())?;
         }
-        let source = given.source.as_deref().map(str::parse).transpose();
-        let algorithm = given.algorithm.unwrap_or(Algorithm::Aes256Gcm);
+        let source = input.source.as_deref().map(str::parse).transpose();
+        let algorithm = input.algorithm.unwrap_or(Algorithm::Aes256Gcm);
         let context = Context {
             source: source.map_err(|_| {
                 Error::invalid_field("context.source", "`context.source` must be an IP address")
             })?,
-            now: given.now.map_or(sight.now(), |now| Time(now.0)),
-            is_forwarded: given.forwarded.unwrap_or(false),
-            aad: given.aad.as_deref().unwrap_or_default().as_bytes(),
-            version: given
+            now: input.now.map_or(authz.now(), |now| Time(now.0)),
+            is_forwarded: input.forwarded.unwrap_or(false),
+            aad: input.aad.as_deref().unwrap_or_default().as_bytes(),
+            version: input
                 .version
-                .or(sight.site().key.as_ref().map(|key| key.primary.0))
+                .or(authz.resource().key.as_ref().map(|key| key.primary.0))
                 .unwrap_or(0),
-            is_sealed: given.sealed.unwrap_or(false),
-            making: Some((
+            is_sealed: input.sealed.unwrap_or(false),
+            new_key: Some((
                 algorithm,
-                given.purpose.unwrap_or(Purpose::EncryptDecrypt),
-                given.export.unwrap_or_default(),
+                input.purpose.unwrap_or(Purpose::EncryptDecrypt),
+                input.export.unwrap_or_default(),
             )),
-            giving: given.roles.iter().flatten().copied().collect(),
+            granted_roles: input.roles.iter().flatten().copied().collect(),
         };
-        let sees_cluster = sight.may(asking, &Scope::Cluster)?;
-        Ok(Self { right, site: sight.site_of(&scope)?, context, known: known(given), sees_cluster })
+        let sees_cluster = authz.is_allowed(required_right, &Scope::Cluster)?;
+        Ok(Self {
+            right,
+            site: authz.load_resource(&scope)?,
+            context,
+            known: known(input),
+            can_read_cluster_policies: sees_cluster,
+        })
     }
 
     /// Whether roles and policies in `scope` can permit the request. A `policy_only` key ignores
     /// wider scopes for most actions.
-    pub(crate) fn heeds(&self, scope: &Scope) -> bool {
-        scope.level() == Level::Key
+    pub(crate) fn accepts_grants_from(&self, scope: &Scope) -> bool {
+        scope.level() == ScopeLevel::Key
             || !self.site.is_policy_only()
-            || self.right.outlasts_policy_only()
+            || self.right.is_exempt_from_policy_only()
     }
 
     pub(crate) fn is_frozen(&self) -> bool {
-        self.site.is_frozen() && !self.right.outlasts_freeze()
+        self.site.is_frozen() && !self.right.is_allowed_when_frozen()
     }
 
-    pub(crate) fn text(&self, policy: &Policy) -> Option<String> {
-        (self.sees_cluster || *policy.scope() != Scope::Cluster).then(|| policy.text().to_owned())
+    pub(crate) fn visible_text(&self, policy: &Policy) -> Option<String> {
+        (self.can_read_cluster_policies || *policy.scope() != Scope::Cluster)
+            .then(|| policy.text().to_owned())
     }
 
-    fn reason(&self, Match { policy, effect, erred }: &Match) -> Reason {
+    fn reason(&self, PolicyMatch { policy, effect, erred }: &PolicyMatch) -> Reason {
         Reason {
             id: policy.id().to_string(),
             scope: policy.scope().to_string(),
             effect: if *effect == Effect::Permit { "permit" } else { "forbid" }.into(),
             role: None,
-            text: self.text(policy),
+            text: self.visible_text(policy),
             erred: *erred,
         }
     }
 }
 
-fn known(given: &CallContext) -> Mentions {
+fn known(input: &CallContext) -> AttributeSet {
     let all = [
-        (Mentions::METHOD, given.method.is_some()),
-        (Mentions::MFA, given.mfa.is_some()),
-        (Mentions::SOURCE, given.source.is_some()),
-        (Mentions::NOW, given.now.is_some()),
-        (Mentions::FORWARDED, given.forwarded.is_some()),
-        (Mentions::AAD, given.aad.is_some()),
-        (Mentions::VERSION, given.version.is_some()),
-        (Mentions::SEALED, given.sealed.is_some()),
-        (Mentions::ALGORITHM, given.algorithm.is_some()),
-        (Mentions::PURPOSE, given.purpose.is_some()),
-        (Mentions::EXPORT, given.export.is_some()),
-        (Mentions::ROLES, given.roles.is_some()),
+        (AttributeSet::METHOD, input.method.is_some()),
+        (AttributeSet::MFA, input.mfa.is_some()),
+        (AttributeSet::SOURCE, input.source.is_some()),
+        (AttributeSet::NOW, input.now.is_some()),
+        (AttributeSet::FORWARDED, input.forwarded.is_some()),
+        (AttributeSet::AAD, input.aad.is_some()),
+        (AttributeSet::VERSION, input.version.is_some()),
+        (AttributeSet::SEALED, input.sealed.is_some()),
+        (AttributeSet::ALGORITHM, input.algorithm.is_some()),
+        (AttributeSet::PURPOSE, input.purpose.is_some()),
+        (AttributeSet::EXPORT, input.export.is_some()),
+        (AttributeSet::ROLES, input.roles.is_some()),
     ];
     all.into_iter()
         .filter(|(_, is_given)| *is_given)
-        .fold(Mentions::default(), |all, (one, _)| all | one)
+        .fold(AttributeSet::default(), |all, (one, _)| all | one)
 }
 
-fn whom(
-    sight: &Sight<'_>,
-    asked: &messages::Explain,
+fn resolve_caller(
+    authz: &AuthorizationContext<'_>,
+    params: &messages::Explain,
     context: &CallContext,
 ) -> Result<Arc<Caller>, Error> {
-    let own = sight.caller();
-    if asked.principal.is_none()
-        && asked.groups.is_none()
+    let own = authz.caller();
+    if params.principal.is_none()
+        && params.groups.is_none()
         && (context.method, context.mfa) == (None, None)
     {
         return Ok(Arc::clone(own));
     }
     let principal =
-        asked.principal.as_deref().map(|text| validate::principal(sight, "principal", text));
+        params.principal.as_deref().map(|text| validate::principal(authz, "principal", text));
     let principal = principal.transpose()?.unwrap_or_else(|| own.principal.clone());
-    let groups = match &asked.groups {
-        Some(given) if given.len() > GROUPS_MAX => {
+    let groups = match &params.groups {
+        Some(input) if input.len() > GROUPS_MAX => {
             return Err(Error::invalid_field(
                 "groups",
                 format!("`groups` must have at most {GROUPS_MAX} entries"),
             ));
         }
-        Some(given) => {
-            given.iter().map(|text| group(&principal, text)).collect::<Result<_, _>>()?
+        Some(input) => {
+            input.iter().map(|text| group(&principal, text)).collect::<Result<_, _>>()?
         }
-        None => last_groups(sight, &principal)?,
+        None => last_groups(authz, &principal)?,
     };
-    let found = sight.imagine(&principal, &groups, context.method, context.mfa.unwrap_or(false))?;
+    let found =
+        authz.simulate_caller(&principal, &groups, context.method, context.mfa.unwrap_or(false))?;
     found.map(Arc::new).ok_or_else(|| {
         Error::invalid_field(
             "principal",
@@ -188,13 +199,16 @@ fn whom(
     })
 }
 
-pub(crate) fn last_groups(sight: &Sight<'_>, principal: &Principal) -> Result<Vec<String>, Error> {
-    Ok(view::sighting(sight, principal)?.map(|seen| seen.groups).unwrap_or_default())
+pub(crate) fn last_groups(
+    authz: &AuthorizationContext<'_>,
+    principal: &Principal,
+) -> Result<Vec<String>, Error> {
+    Ok(view::group_observation(authz, principal)?.map(|seen| seen.groups).unwrap_or_default())
 }
 
 fn group(of: &Principal, text: &str) -> Result<String, Error> {
-    match Holder::parse(text).or_else(|| Holder::parse(&format!("group:{text}"))) {
-        Some(Holder::Group(issuer, name)) if Some(&issuer) == of.issuer() => Ok(name),
+    match RoleHolder::parse(text).or_else(|| RoleHolder::parse(&format!("group:{text}"))) {
+        Some(RoleHolder::Group(issuer, name)) if Some(&issuer) == of.issuer() => Ok(name),
         Some(_) | None => Err(Error::invalid_field(
             "groups",
             "each entry of `groups` must be group:<issuer>/<name>, with the principal's own \
@@ -204,18 +218,20 @@ fn group(of: &Principal, text: &str) -> Result<String, Error> {
 }
 
 fn explain(
-    sight: &Sight<'_>,
-    call: &Supposed<'_>,
+    authz: &AuthorizationContext<'_>,
+    call: &HypotheticalRequest<'_>,
     caller: &Arc<Caller>,
 ) -> Result<messages::Explanation, Error> {
-    let decide = |caller| policy::decide(&call.site.question(caller, call.right, call.context));
+    let decide = |caller| policy::decide(&call.site.policy_query(caller, call.right, call.context));
     let verdict = decide(caller);
     let forbids: Vec<_> = verdict.forbids().map(|it| call.reason(it)).collect();
     let mut by = forbids.clone();
     if verdict.is_allowed {
-        let mut bound = bindings::of_caller(sight, caller)?;
+        let mut bound = bindings::caller_bindings(authz, caller)?;
         bound.retain(|it| {
-            it.role.has(call.right) && it.scope.contains(&call.site.scope) && call.heeds(&it.scope)
+            it.role.has(call.right)
+                && it.scope.contains(&call.site.scope)
+                && call.accepts_grants_from(&it.scope)
         });
         by.extend(bound.iter().map(|it| Reason {
             id: it.id.to_string(),
@@ -228,17 +244,18 @@ fn explain(
         by.extend(verdict.permits().map(|it| call.reason(it)));
     }
     let note = if !verdict.is_allowed {
-        (by.is_empty() && !call.heeds(&Scope::Cluster)).then_some("the key is policy_only")
-    } else if !caller.line().skip(1).all(|parent| decide(parent).is_allowed) {
+        (by.is_empty() && !call.accepts_grants_from(&Scope::Cluster))
+            .then_some("the key is policy_only")
+    } else if !caller.with_ancestors().skip(1).all(|parent| decide(parent).is_allowed) {
         Some("the parent token is not allowed to do this")
     } else {
         call.is_frozen().then_some("the namespace is frozen")
     };
     // Do not report attributes as missing that have a known value: the time defaults to now, and a
     // token has a fixed method and no MFA.
-    let is_certain = caller.principal.issuer().is_none() || Arc::ptr_eq(caller, sight.caller());
-    let known = call.known | Mentions::NOW | Mentions::METHOD;
-    let known = if is_certain { known | Mentions::MFA } else { known };
+    let is_certain = caller.principal.issuer().is_none() || Arc::ptr_eq(caller, authz.caller());
+    let known = call.known | AttributeSet::NOW | AttributeSet::METHOD;
+    let known = if is_certain { known | AttributeSet::MFA } else { known };
     Ok(messages::Explanation {
         decision: render::decision(verdict.is_allowed && note.is_none()),
         by,

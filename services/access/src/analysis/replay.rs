@@ -4,46 +4,50 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Holder, Principal, view};
+use model::{Principal, RoleHolder, view};
 use model_types::limits::{NAMESPACE_POLICIES_MAX, TESTED_CALLS_MAX};
 use model_types::{Action, KeyName, Namespace, Revision, Right, Time};
-use pipeline::{Context, EntityKind, Error, Invocation, Permit, Place, ReadAccess, Seen, Sight};
-use policy::{Mentions, Policy, Rules, Verdict};
+use pipeline::{
+    AuthorizationContext, Context, EntityKind, Error, Permit, ReadAccess, ReadResponse,
+    RequestContext, RequestTarget,
+};
+use policy::{AttributeSet, Policy, Rules, Verdict};
 use tokio::time::Instant;
 use values::AuditEntry;
 
 use crate::analysis::explain::last_groups;
-use crate::validate::{self, invalid};
 use crate::messages::{self, ChangedCall, PolicyTest};
-use crate::policies::validated;
-use crate::service::{Access, begun};
+use crate::policies::validate_policy;
 use crate::render;
+use crate::service::{AccessService, require_access_control};
+use crate::validate::{self, invalid};
 
-const TESTED_USUALLY: u32 = 1_000;
+const TESTED_CALLS_DEFAULT: u32 = 1_000;
 const EXAMPLES_MAX: usize = 100;
 /// How many policy statements to evaluate per state read, which blocks Raft apply. Each replayed
 /// request counts as at least 20.
-const AT_ONCE: u32 = 1_000;
+const STATEMENTS_PER_READ: u32 = 1_000;
 
-impl Access {
+impl AccessService {
     /// Evaluates draft policies against recorded requests. `recorded` must fetch the newest audit
-    /// records in the permit's scope that satisfy [`Access::is_call`], given a start time and a
+    /// records in the permit's scope that satisfy [`AccessService::is_replayable`], given a start time and a
     /// limit.
     pub async fn test_policies<F: Future<Output = Result<Vec<AuditEntry>, Error>>>(
         &self,
-        invocation: &mut Invocation,
-        asked: &messages::TestPolicy,
+        request: &mut RequestContext,
+        params: &messages::TestPolicy,
         recorded: impl FnOnce(Permit<ReadAccess>, (Time, usize)) -> F,
-    ) -> Result<Seen<PolicyTest>, Error> {
-        self.note_groups_for(invocation).await;
-        let look = |sight: &Sight<'_>| {
-            let scope = &sight.site().scope;
-            let present = sight.site().policies().filter(|it| it.scope() == scope).cloned();
-            begun(sight).and(Ok((present.collect::<Vec<_>>(), view::group_bindings(sight, scope)?)))
+    ) -> Result<ReadResponse<PolicyTest>, Error> {
+        self.flush_observed_groups(request).await;
+        let read = |authz: &AuthorizationContext<'_>| {
+            let scope = &authz.resource().scope;
+            let present = authz.resource().policies().filter(|it| it.scope() == scope).cloned();
+            require_access_control(authz)
+                .and(Ok((present.collect::<Vec<_>>(), view::group_bindings(authz, scope)?)))
         };
-        let (permit, Seen { value: (present, groups), index }) =
-            self.requests.decide::<ReadAccess, _>(invocation, look).await?;
-        let last = asked.last.unwrap_or(TESTED_USUALLY);
+        let (permit, ReadResponse { value: (present, groups), index }) =
+            self.requests.decide::<ReadAccess, _>(request, read).await?;
+        let last = params.last.unwrap_or(TESTED_CALLS_DEFAULT);
         if !(1..=TESTED_CALLS_MAX).contains(&last) {
             return Err(Error::invalid_field(
                 "last",
@@ -51,37 +55,37 @@ impl Access {
             ));
         }
         let groups = groups.into_iter().filter_map(|it| {
-            let Holder::Group(issuer, name) = it.holder else { return None };
+            let RoleHolder::Group(issuer, name) = it.holder else { return None };
             Some((format!("{issuer}/{name}"), it.role))
         });
         let draft = Arc::new(Rules::new(
             Revision(0),
-            drafted(invocation, present, asked).await?,
+            apply_drafts(request, present, params).await?,
             groups.collect(),
         ));
         let calls =
-            recorded(permit, (Time(asked.since.map_or(0, |it| it.0)), last as usize)).await?;
+            recorded(permit, (Time(params.since.map_or(0, |it| it.0)), last as usize)).await?;
         let (mut test, mut calls) = (PolicyTest::default(), calls.iter());
         while calls.len() > 0 {
-            check_time(invocation)?;
-            self.requests.read_authenticated_locally(invocation, |sight| {
+            check_deadline(request)?;
+            self.requests.read_authenticated_locally(request, |authz| {
                 let mut evaluated = 0;
-                while evaluated < AT_ONCE
+                while evaluated < STATEMENTS_PER_READ
                     && let Some(call) = calls.next()
                 {
-                    evaluated += replay(sight, &draft, call, &mut test)?.max(20);
+                    evaluated += replay(authz, &draft, call, &mut test)?.max(20);
                 }
                 Ok(())
             })?;
             tokio::task::yield_now().await;
         }
-        Ok(Seen { value: test, index })
+        Ok(ReadResponse { value: test, index })
     }
 
     /// Whether an audit record describes the final attempt of a caller's request that required a
     /// permission.
-    pub fn is_call(entry: &AuditEntry) -> bool {
-        right_of(entry).is_some()
+    pub fn is_replayable(entry: &AuditEntry) -> bool {
+        required_right(entry).is_some()
             && Principal::parse(&entry.principal).is_some()
             && entry.outcome != "superseded"
             && entry.edge != 0
@@ -91,53 +95,54 @@ impl Access {
 
 /// Fails two seconds before the deadline, so that the client gets an error instead of timing out
 /// and retrying.
-fn check_time(invocation: &Invocation) -> Result<(), Error> {
-    if Instant::now() + Duration::from_secs(2) >= invocation.deadline {
+fn check_deadline(request: &RequestContext) -> Result<(), Error> {
+    if Instant::now() + Duration::from_secs(2) >= request.deadline {
         return Err(invalid("the policy test takes too long: test fewer drafts, or lower `last`"));
     }
     Ok(())
 }
 
-async fn drafted(
-    invocation: &Invocation,
+async fn apply_drafts(
+    request: &RequestContext,
     mut policies: Vec<Arc<Policy>>,
-    asked: &messages::TestPolicy,
+    params: &messages::TestPolicy,
 ) -> Result<Vec<Arc<Policy>>, Error> {
-    if asked.put.len().max(asked.delete.len()) > NAMESPACE_POLICIES_MAX as usize {
+    if params.put.len().max(params.delete.len()) > NAMESPACE_POLICIES_MAX as usize {
         return Err(Error::invalid_field(
             "put",
             format!("`put` and `delete` must each have at most {NAMESPACE_POLICIES_MAX} entries"),
         ));
     }
-    for id in &asked.delete {
+    for id in &params.delete {
         let id = validate::name("delete", id)?;
         let at = policies.iter().position(|it| *it.id() == id);
         policies.remove(
             at.ok_or_else(|| Error::not_found(EntityKind::Policy, format!("the policy {id}")))?,
         );
     }
-    for messages::DraftPolicy { id, text } in &asked.put {
-        check_time(invocation)?;
-        let policy = validated(invocation.scope(), validate::name("id", id)?, text.clone()).await?;
+    for messages::DraftPolicy { id, text } in &params.put {
+        check_deadline(request)?;
+        let policy =
+            validate_policy(request.scope(), validate::name("id", id)?, text.clone()).await?;
         policies.retain(|it| it.id() != policy.id());
         policies.push(Arc::new(policy));
     }
     Ok(policies)
 }
 
-fn right_of(entry: &AuditEntry) -> Option<Right> {
+fn required_right(entry: &AuditEntry) -> Option<Right> {
     entry.action.parse().ok().and_then(Action::right)
 }
 
 /// Evaluates one recorded request and adds the result to `test`. Returns the number of policy
 /// statements evaluated.
 fn replay(
-    sight: &Sight<'_>,
+    authz: &AuthorizationContext<'_>,
     draft: &Arc<Rules>,
     call: &AuditEntry,
     test: &mut PolicyTest,
 ) -> Result<u32, Error> {
-    let found = verdicts(sight, draft, call)?;
+    let found = verdicts(authz, draft, call)?;
     let evaluated =
         found.as_ref().map_or(0, |(before, after, _)| before.evaluated + after.evaluated);
     let Some((before, after, true)) = found else {
@@ -151,9 +156,9 @@ fn replay(
         let roles = after
             .roles
             .iter()
-            .filter(|role| after.is_allowed && right_of(call).is_some_and(|it| role.has(it)));
+            .filter(|role| after.is_allowed && required_right(call).is_some_and(|it| role.has(it)));
         let by = deciding
-            .map(|it| it.policy.recorded().to_owned())
+            .map(|it| it.policy.audit_name().to_owned())
             .chain(roles.map(|role| format!("role.{role}")));
         test.examples.push(ChangedCall {
             position: call.leaf,
@@ -171,24 +176,29 @@ fn replay(
 /// Returns the current decision, the draft's decision, and whether the audit record has every
 /// attribute that they read. Returns `None` if the caller or key cannot be resolved any more.
 fn verdicts(
-    sight: &Sight<'_>,
+    authz: &AuthorizationContext<'_>,
     draft: &Arc<Rules>,
     call: &AuditEntry,
 ) -> Result<Option<(Verdict, Verdict, bool)>, Error> {
-    let Some((right, principal)) = right_of(call).zip(Principal::parse(&call.principal)) else {
+    let Some((right, principal)) = required_right(call).zip(Principal::parse(&call.principal))
+    else {
         return Ok(None);
     };
-    let (groups, mfa) = (last_groups(sight, &principal)?, call.details.contains_key("mfa"));
-    let Some(caller) = sight.imagine(&principal, &groups, None, mfa)? else { return Ok(None) };
+    let (groups, mfa) = (last_groups(authz, &principal)?, call.details.contains_key("mfa"));
+    let Some(caller) = authz.simulate_caller(&principal, &groups, None, mfa)? else {
+        return Ok(None);
+    };
     let (key, namespace) = (call.keys.first(), Namespace::new(&call.namespace).ok());
     let place =
         match (key.map(|key| KeyName::new(key.name.clone().unwrap_or_default())), &namespace) {
-            (Some(Ok(name)), Some(_)) => Place::Key(name),
-            (None, Some(_)) if right.levels() != [model_types::Level::Key] => Place::Namespace,
-            (_, None) => Place::Cluster,
+            (Some(Ok(name)), Some(_)) => RequestTarget::Key(name),
+            (None, Some(_)) if right.levels() != [model_types::ScopeLevel::Key] => {
+                RequestTarget::Namespace
+            }
+            (_, None) => RequestTarget::Cluster,
             (Some(Err(_)) | None, Some(_)) => return Ok(None),
         };
-    let mut site = sight.site_of(&place.scope(right, &namespace.unwrap_or_default()))?;
+    let mut site = authz.load_resource(&place.scope(right, &namespace.unwrap_or_default()))?;
     let version = key.map_or(0, |key| key.version);
     let context = Context {
         source: call.source.parse().ok(),
@@ -196,16 +206,19 @@ fn verdicts(
         version,
         ..Context::default()
     };
-    let mut known =
-        Mentions::PRINCIPAL | Mentions::METHOD | Mentions::MFA | Mentions::SOURCE | Mentions::NOW;
+    let mut known = AttributeSet::PRINCIPAL
+        | AttributeSet::METHOD
+        | AttributeSet::MFA
+        | AttributeSet::SOURCE
+        | AttributeSet::NOW;
     if version > 0 {
-        known = known | Mentions::VERSION;
+        known = known | AttributeSet::VERSION;
     }
-    let before = policy::decide(&site.question(&caller, right, context));
-    if sight.site().scope.contains(&site.scope) {
-        site.rules[sight.site().scope.level() as usize] = Some(Arc::clone(draft));
+    let before = policy::decide(&site.policy_query(&caller, right, context));
+    if authz.resource().scope.contains(&site.scope) {
+        site.rules[authz.resource().scope.level() as usize] = Some(Arc::clone(draft));
     }
-    let after = policy::decide(&site.question(&caller, right, context));
+    let after = policy::decide(&site.policy_query(&caller, right, context));
     let is_known = known.contains(before.mentions | after.mentions);
     Ok(Some((before, after, is_known)))
 }

@@ -4,86 +4,91 @@
 use std::cell::Cell;
 use std::collections::HashMap;
 
-use model::{Binding, Holder, Principal, Sighting, view};
+use model::{Binding, GroupObservation, Principal, RoleHolder, view};
 use model_types::{AuthMethod, Scope, TokenRole};
-use pipeline::{Caller, Error, Invocation, Seen, Sight, principal_of};
-use policy::{Effect, Kind, Mentions, Policy, Principals, Statement};
+use pipeline::{
+    AuthorizationContext, Caller, Error, ReadResponse, RequestContext, parse_policy_principal,
+};
+use policy::{AttributeSet, Effect, Policy, PrincipalKind, PrincipalMatcher, Statement};
 
-use crate::analysis::explain::{Supposed, last_groups};
+use crate::analysis::explain::{HypotheticalRequest, last_groups};
 use crate::messages::{self, PermittedSubject};
-use crate::service::Access;
 use crate::render;
+use crate::service::AccessService;
 
 const LISTED_MAX: usize = 10_000;
 /// The maximum number of role bindings per scope, and of principals with recorded groups, to scan.
-const LOOKED_AT: usize = 100_000;
+const SCAN_MAX: usize = 100_000;
 /// The work budget of one search, which blocks Raft apply while it runs. Matching one statement's
 /// principal constraint costs one step.
 const STEPS_MAX: usize = 1_000_000;
 /// The cost, in budget steps, of reading a principal or evaluating a policy condition.
-const STEPS_OF_MORE: usize = 50;
+const EVALUATION_STEPS: usize = 50;
 
 /// The principals that a role binding or `permit` statement applies to.
-enum Whom {
-    Holder(Holder),
-    All(Option<Kind>),
+enum Grantee {
+    Holder(RoleHolder),
+    All(Option<PrincipalKind>),
 }
 
-struct Finding<'a> {
-    sight: &'a Sight<'a>,
-    call: &'a Supposed<'a>,
+struct SubjectSearch<'a> {
+    sight: &'a AuthorizationContext<'a>,
+    call: &'a HypotheticalRequest<'a>,
     /// The authentication method and MFA status to assume for all principals.
-    came_by: (Option<AuthMethod>, bool),
+    authentication: (Option<AuthMethod>, bool),
     /// The last known members of each group. Empty unless the request asked for them.
     members: HashMap<String, Vec<&'a Principal>>,
     /// The `forbid` statements that may apply, each with its condition's result if that is the same
     /// for all principals.
     forbids: Vec<(&'a Policy, &'a Statement, Option<bool>)>,
     steps: Cell<usize>,
-    found: Vec<PermittedSubject>,
+    subjects: Vec<PermittedSubject>,
 }
 
 /// A role binding or `permit` statement that grants access.
 #[derive(Clone, Copy)]
-enum Way<'a> {
+enum GrantSource<'a> {
     Binding(&'a Binding),
     Permit(&'a Policy, &'a Statement),
 }
 
-impl Access {
+impl AccessService {
     /// Lists the principals and groups that may perform an action.
     pub async fn who_can(
         &self,
-        invocation: &mut Invocation,
-        asked: &messages::WhoCan,
-    ) -> Result<Seen<messages::Permitted>, Error> {
-        self.note_groups_for(invocation).await;
-        let context = asked.context.clone().unwrap_or_default();
-        let look = |sight: &Sight<'_>| {
-            let call = &Supposed::of(sight, &asked.action, &context)?;
-            let seen =
-                if asked.seen { view::sightings(sight, None, LOOKED_AT)? } else { Vec::new() };
-            let came_by = (context.method, context.mfa.unwrap_or(false));
-            let mut finding = Finding {
-                sight,
+        request: &mut RequestContext,
+        params: &messages::WhoCan,
+    ) -> Result<ReadResponse<messages::Permitted>, Error> {
+        self.flush_observed_groups(request).await;
+        let context = params.context.clone().unwrap_or_default();
+        let read = |authz: &AuthorizationContext<'_>| {
+            let call = &HypotheticalRequest::new(authz, &params.action, &context)?;
+            let seen = if params.seen {
+                view::group_observations(authz, None, SCAN_MAX)?
+            } else {
+                Vec::new()
+            };
+            let authentication = (context.method, context.mfa.unwrap_or(false));
+            let mut search = SubjectSearch {
+                sight: authz,
                 call,
-                came_by,
+                authentication,
                 members: members(&seen),
                 forbids: Vec::new(),
                 steps: Cell::new(0),
-                found: Vec::new(),
+                subjects: Vec::new(),
             };
-            let is_whole = call.is_frozen() || (finding.run()? && seen.len() < LOOKED_AT);
-            let is_cut = !is_whole || finding.is_spent();
-            finding.found.truncate(LISTED_MAX);
-            finding.found.sort_by(|one, other| one.subject.cmp(&other.subject));
-            Ok(messages::Permitted { subjects: finding.found, is_cut })
+            let is_complete = call.is_frozen() || (search.run()? && seen.len() < SCAN_MAX);
+            let is_cut = !is_complete || search.is_exhausted();
+            search.subjects.truncate(LISTED_MAX);
+            search.subjects.sort_by(|one, other| one.subject.cmp(&other.subject));
+            Ok(messages::Permitted { subjects: search.subjects, is_cut })
         };
-        self.read(invocation, look).await
+        self.read(request, read).await
     }
 }
 
-impl<'a> Finding<'a> {
+impl<'a> SubjectSearch<'a> {
     /// Collects the permitted subjects. Returns false if there were too many role bindings to scan.
     fn run(&mut self) -> Result<bool, Error> {
         let call = self.call;
@@ -91,48 +96,56 @@ impl<'a> Finding<'a> {
         // Evaluate conditions on the method or MFA separately for each principal, because tokens
         // have fixed values for both.
         let is_common =
-            |it: &Statement| !it.mentions().intersects(Mentions::METHOD | Mentions::MFA);
-        let for_all = |it| is_common(it).then(|| self.holds(it, None)).flatten();
+            |it: &Statement| !it.mentions().intersects(AttributeSet::METHOD | AttributeSet::MFA);
+        let for_all = |it| is_common(it).then(|| self.evaluate_conditions(it, None)).flatten();
         let forbids = forbids.map(|(policy, forbid)| (policy, forbid, for_all(forbid)));
         self.forbids = forbids.filter(|(.., holds)| *holds != Some(false)).collect();
         for (policy, permit) in
-            self.statements(Effect::Permit).filter(|(it, _)| call.heeds(it.scope()))
+            self.statements(Effect::Permit).filter(|(it, _)| call.accepts_grants_from(it.scope()))
         {
-            let whom = match permit.principals() {
-                Principals::Any => Some(Whom::All(None)),
-                Principals::All(kind) => Some(Whom::All(Some(*kind))),
-                Principals::One(kind, id) => {
-                    principal_of(*kind, id).map(Holder::Principal).map(Whom::Holder)
+            let grantee = match permit.principals() {
+                PrincipalMatcher::Any => Some(Grantee::All(None)),
+                PrincipalMatcher::All(kind) => Some(Grantee::All(Some(*kind))),
+                PrincipalMatcher::One(kind, id) => parse_policy_principal(*kind, id)
+                    .map(RoleHolder::Principal)
+                    .map(Grantee::Holder),
+                PrincipalMatcher::Group(_, id) => {
+                    RoleHolder::parse(&format!("group:{id}")).map(Grantee::Holder)
                 }
-                Principals::Group(_, id) => Holder::parse(&format!("group:{id}")).map(Whom::Holder),
-                Principals::Nobody => None,
+                PrincipalMatcher::Unsatisfiable => None,
             };
-            whom.map_or(Ok(()), |whom| self.add(&whom, Way::Permit(policy, permit)))?;
+            grantee.map_or(Ok(()), |grantee| {
+                self.add(&grantee, GrantSource::Permit(policy, permit))
+            })?;
         }
-        let mut is_whole = true;
+        let mut is_complete = true;
         let scopes = call.site.scope.namespace().cloned().map(Scope::Namespace);
-        for scope in [Scope::Cluster].into_iter().chain(scopes).filter(|scope| call.heeds(scope)) {
-            let bindings = view::bindings(self.sight, &scope, None, LOOKED_AT)?;
-            is_whole &= bindings.len() < LOOKED_AT;
+        for scope in [Scope::Cluster]
+            .into_iter()
+            .chain(scopes)
+            .filter(|scope| call.accepts_grants_from(scope))
+        {
+            let bindings = view::bindings(self.sight, &scope, None, SCAN_MAX)?;
+            is_complete &= bindings.len() < SCAN_MAX;
             for binding in bindings.iter().filter(|it| it.role.has(call.right)) {
-                self.add(&Whom::Holder(binding.holder.clone()), Way::Binding(binding))?;
+                self.add(&Grantee::Holder(binding.holder.clone()), GrantSource::Binding(binding))?;
             }
         }
-        Ok(is_whole)
+        Ok(is_complete)
     }
 
-    fn add(&mut self, whom: &Whom, way: Way<'_>) -> Result<(), Error> {
-        let own = match way {
-            Way::Binding(_) => "binding",
-            Way::Permit(..) => "policy",
+    fn add(&mut self, grantee: &Grantee, source: GrantSource<'_>) -> Result<(), Error> {
+        let own = match source {
+            GrantSource::Binding(_) => "binding",
+            GrantSource::Permit(..) => "policy",
         };
-        self.list(whom, way, own)?;
-        if let Whom::Holder(group @ Holder::Group(..)) = whom
-            && !self.is_spent()
+        self.list(grantee, source, own)?;
+        if let Grantee::Holder(group @ RoleHolder::Group(..)) = grantee
+            && !self.is_exhausted()
         {
             let group = group.to_string();
             for member in self.members.get(&group).cloned().unwrap_or_default() {
-                self.list(&Whom::Holder(Holder::Principal(member.clone())), way, &group)?;
+                self.list(&Grantee::Holder(RoleHolder::Principal(member.clone())), source, &group)?;
             }
         }
         Ok(())
@@ -142,21 +155,21 @@ impl<'a> Finding<'a> {
         self.steps.set(self.steps.get() + steps);
     }
 
-    fn is_spent(&self) -> bool {
-        self.found.len() > LISTED_MAX || self.steps.get() > STEPS_MAX
+    fn is_exhausted(&self) -> bool {
+        self.subjects.len() > LISTED_MAX || self.steps.get() > STEPS_MAX
     }
 
     /// Adds the subject to the results, unless the grant's condition is known to be false or a
     /// `forbid` is known to match.
-    fn list(&mut self, whom: &Whom, way: Way<'_>, via: &str) -> Result<(), Error> {
-        if self.is_spent() {
+    fn list(&mut self, grantee: &Grantee, source: GrantSource<'_>, via: &str) -> Result<(), Error> {
+        if self.is_exhausted() {
             return Ok(());
         }
-        self.spend(STEPS_OF_MORE + self.forbids.len());
-        let caller = if let Whom::Holder(Holder::Principal(principal)) = whom {
+        self.spend(EVALUATION_STEPS + self.forbids.len());
+        let caller = if let Grantee::Holder(RoleHolder::Principal(principal)) = grantee {
             let groups = last_groups(self.sight, principal)?;
-            let (method, mfa) = self.came_by;
-            let Some(caller) = self.sight.imagine(principal, &groups, method, mfa)? else {
+            let (method, mfa) = self.authentication;
+            let Some(caller) = self.sight.simulate_caller(principal, &groups, method, mfa)? else {
                 return Ok(());
             };
             Some(caller)
@@ -165,40 +178,41 @@ impl<'a> Finding<'a> {
         };
         let (mut is_certain, mut admin_of) =
             (caller.as_ref().is_none_or(|it| it.parent.is_none()), None);
-        let (by, scope, role, text) = match way {
-            Way::Binding(it) => {
-                admin_of = (it.role == TokenRole::Admin && self.call.right.is_about_access())
+        let (by, scope, role, text) = match source {
+            GrantSource::Binding(it) => {
+                admin_of = (it.role == TokenRole::Admin && self.call.right.is_access_control())
                     .then(|| it.scope.level());
                 (it.id.to_string(), &it.scope, Some(it.role.to_string()), None)
             }
-            Way::Permit(policy, permit) => {
-                match self.holds(permit, caller.as_ref()) {
+            GrantSource::Permit(policy, permit) => {
+                match self.evaluate_conditions(permit, caller.as_ref()) {
                     Some(false) => return Ok(()),
                     holds => is_certain &= holds.is_some(),
                 }
-                (policy.id().to_string(), policy.scope(), None, self.call.text(policy))
+                (policy.id().to_string(), policy.scope(), None, self.call.visible_text(policy))
             }
         };
         for (policy, forbid, for_all) in &self.forbids {
             let binds = admin_of.is_none_or(|level| level >= policy.scope().level());
-            let Some(is_whole) = covers(forbid, whom, caller.as_ref()).filter(|_| binds) else {
+            let Some(is_complete) = covers(forbid, grantee, caller.as_ref()).filter(|_| binds)
+            else {
                 continue;
             };
-            match for_all.or_else(|| self.holds(forbid, caller.as_ref())) {
+            match for_all.or_else(|| self.evaluate_conditions(forbid, caller.as_ref())) {
                 Some(false) => {}
-                Some(true) if is_whole => return Ok(()),
+                Some(true) if is_complete => return Ok(()),
                 Some(true) | None => is_certain = false,
             }
         }
-        let subject = match whom {
-            Whom::Holder(holder) => holder.to_string(),
-            Whom::All(None) => "*".to_owned(),
-            Whom::All(Some(Kind::Token)) => "token:*".to_owned(),
-            Whom::All(Some(Kind::User)) => "user:*".to_owned(),
-            Whom::All(Some(Kind::Service)) => "service:*".to_owned(),
+        let subject = match grantee {
+            Grantee::Holder(holder) => holder.to_string(),
+            Grantee::All(None) => "*".to_owned(),
+            Grantee::All(Some(PrincipalKind::Token)) => "token:*".to_owned(),
+            Grantee::All(Some(PrincipalKind::User)) => "user:*".to_owned(),
+            Grantee::All(Some(PrincipalKind::Service)) => "service:*".to_owned(),
         };
         let (via, scope, conditional) = (via.to_owned(), scope.to_string(), !is_certain);
-        self.found.push(PermittedSubject { subject, via, by, scope, role, conditional, text });
+        self.subjects.push(PermittedSubject { subject, via, by, scope, role, conditional, text });
         Ok(())
     }
 
@@ -207,34 +221,43 @@ impl<'a> Finding<'a> {
         &self,
         effect: Effect,
     ) -> impl Iterator<Item = (&'a Policy, &'a Statement)> + use<'a> {
-        let Supposed { site, right, .. } = self.call;
+        let HypotheticalRequest { site, right, .. } = self.call;
         let all =
             site.policies().flat_map(|policy| policy.statements().iter().map(|it| (&**policy, it)));
         all.filter(move |(_, it)| {
-            it.effect() == effect && it.has(*right) && it.is_on(&site.resource())
+            it.effect() == effect
+                && it.matches_action(*right)
+                && it.matches_resource(&site.policy_resource())
         })
     }
 
     /// Evaluates a statement's conditions. Returns `None` if they read unknown attributes or the
     /// work budget is exhausted.
-    fn holds(&self, statement: &Statement, caller: Option<&Caller>) -> Option<bool> {
-        let Supposed { site, right, context, known, .. } = self.call;
-        let known = if caller.is_some() { *known | Mentions::PRINCIPAL } else { *known };
-        let (method, mfa) = (self.came_by.0.unwrap_or(AuthMethod::Jwt), self.came_by.1);
-        let anybody =
-            policy::Caller::new(Kind::User, String::new(), String::new(), Vec::new(), method, mfa);
-        let mut question = site.question(self.sight.caller(), *right, *context);
-        question.caller = caller.map_or(&anybody, |caller| &caller.subject);
-        (known.contains(statement.mentions()) && !self.is_spent()).then(|| {
-            self.spend(if statement.is_conditional() { STEPS_OF_MORE } else { 0 });
-            statement.holds(&question).unwrap_or(statement.effect() == Effect::Forbid)
+    fn evaluate_conditions(&self, statement: &Statement, caller: Option<&Caller>) -> Option<bool> {
+        let HypotheticalRequest { site, right, context, known, .. } = self.call;
+        let known = if caller.is_some() { *known | AttributeSet::PRINCIPAL } else { *known };
+        let (method, mfa) =
+            (self.authentication.0.unwrap_or(AuthMethod::Jwt), self.authentication.1);
+        let placeholder = policy::Caller::new(
+            PrincipalKind::User,
+            String::new(),
+            String::new(),
+            Vec::new(),
+            method,
+            mfa,
+        );
+        let mut question = site.policy_query(self.sight.caller(), *right, *context);
+        question.caller = caller.map_or(&placeholder, |caller| &caller.subject);
+        (known.contains(statement.mentions()) && !self.is_exhausted()).then(|| {
+            self.spend(if statement.is_conditional() { EVALUATION_STEPS } else { 0 });
+            statement.conditions_hold(&question).unwrap_or(statement.effect() == Effect::Forbid)
         })
     }
 }
 
-fn members(seen: &[Sighting]) -> HashMap<String, Vec<&Principal>> {
+fn members(seen: &[GroupObservation]) -> HashMap<String, Vec<&Principal>> {
     let mut members = HashMap::<_, Vec<_>>::new();
-    for Sighting { principal, groups, .. } in seen {
+    for GroupObservation { principal, groups, .. } in seen {
         for group in render::groups(principal, groups) {
             members.entry(group).or_default().push(principal);
         }
@@ -244,18 +267,24 @@ fn members(seen: &[Sighting]) -> HashMap<String, Vec<&Principal>> {
 
 /// Whether a `forbid` applies to all of the given principals (`Some(true)`), possibly to some
 /// (`Some(false)`), or to none (`None`).
-fn covers(forbid: &Statement, whom: &Whom, caller: Option<&Caller>) -> Option<bool> {
+fn covers(forbid: &Statement, grantee: &Grantee, caller: Option<&Caller>) -> Option<bool> {
     if let Some(caller) = caller {
-        return forbid.is_about(&caller.subject).then_some(true);
+        return forbid.matches_principal(&caller.subject).then_some(true);
     }
-    match (forbid.principals(), whom) {
-        (Principals::Nobody, _)
-        | (Principals::All(Kind::Token) | Principals::One(Kind::Token, _), Whom::Holder(_)) => None,
-        (Principals::Any, _) => Some(true),
-        (Principals::All(kind), Whom::All(Some(of))) => (kind == of).then_some(true),
-        (Principals::Group(None, id), Whom::Holder(group)) => {
+    match (forbid.principals(), grantee) {
+        (PrincipalMatcher::Unsatisfiable, _)
+        | (
+            PrincipalMatcher::All(PrincipalKind::Token)
+            | PrincipalMatcher::One(PrincipalKind::Token, _),
+            Grantee::Holder(_),
+        ) => None,
+        (PrincipalMatcher::Any, _) => Some(true),
+        (PrincipalMatcher::All(kind), Grantee::All(Some(of))) => (kind == of).then_some(true),
+        (PrincipalMatcher::Group(None, id), Grantee::Holder(group)) => {
             Some(group.to_string() == format!("group:{id}"))
         }
-        (Principals::All(_) | Principals::One(..) | Principals::Group(..), _) => Some(false),
+        (PrincipalMatcher::All(_) | PrincipalMatcher::One(..) | PrincipalMatcher::Group(..), _) => {
+            Some(false)
+        }
     }
 }

@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 /// The credential that a login presents, and the requested session lifetime.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct Shown {
+pub struct LoginRequest {
     pub method: LoginMethod,
     /// The JWT or machine secret. Empty for a certificate login, which uses the connection's
     /// certificate.
@@ -19,7 +19,7 @@ pub struct Shown {
     pub ttl: Option<Span>,
 }
 
-impl Shown {
+impl LoginRequest {
     /// The credential in the login request. `None` for a certificate login.
     pub fn credential(&self) -> Option<Credential> {
         match self.method {
@@ -32,7 +32,7 @@ impl Shown {
     }
 }
 
-impl std::fmt::Debug for Shown {
+impl std::fmt::Debug for LoginRequest {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("LoginRequest").field("method", &self.method).finish_non_exhaustive()
     }

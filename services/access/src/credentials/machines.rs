@@ -5,105 +5,113 @@ use model::{
     view,
 };
 use model_types::{MachineId, Name, Right, Span, TokenId};
-use pipeline::{Changed, EntityKind, Error, Invocation, Minted, Page, Seen, Sight, mint};
+use pipeline::{
+    AuthorizationContext, ChangeResponse, EntityKind, Error, MintedToken, Page, ReadResponse,
+    RequestContext, mint,
+};
 use zeroize::Zeroizing;
 
-use crate::bindings::in_reach;
-use crate::escalation::Ceiling;
-use crate::validate;
+use crate::bindings::manageable_bindings;
+use crate::credentials::sessions::SESSION_TTL_MAX;
+use crate::escalation::EscalationCheck;
 use crate::messages;
-use crate::service::{Access, Listed, paged};
-use crate::credentials::sessions::SESSION_MAX;
 use crate::render;
+use crate::service::{AccessService, ListPage, paginate};
+use crate::validate;
 
-const SECRET_USUAL: Span = Span::from_hours(24);
-const SECRET_MAX: Span = Span::from_hours(24 * 366);
+const SECRET_TTL_DEFAULT: Span = Span::from_hours(24);
+const SECRET_TTL_MAX: Span = Span::from_hours(24 * 366);
 
-impl Access {
+impl AccessService {
     pub async fn create_machine(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         new: &messages::CreateMachine,
-    ) -> Result<Changed<messages::Machine>, Error> {
-        let id = MachineId(self.local.seams().id()?);
-        let decide = |sight: &Sight<'_>| {
+    ) -> Result<ChangeResponse<messages::Machine>, Error> {
+        let id = MachineId(self.local.environment().random_id()?);
+        let decide = |authz: &AuthorizationContext<'_>| {
             Ok(CreateMachine {
                 id,
-                namespace: sight.request().namespace.clone(),
+                namespace: authz.request().namespace.clone(),
                 name: validate::name("name", &new.name)?,
-                session_ttl: validate::span("session_ttl", new.session_ttl, SESSION_MAX, SESSION_MAX)?,
+                session_ttl: validate::span(
+                    "session_ttl",
+                    new.session_ttl,
+                    SESSION_TTL_MAX,
+                    SESSION_TTL_MAX,
+                )?,
                 source: validate::sources(&new.source)?,
-                persons: Ceiling::of(sight)?.heirs(),
+                persons: EscalationCheck::new(authz)?.inherited_persons(),
             })
         };
-        Ok(self.change(invocation, decide).await?.map(|machine| show(&machine, &[])))
+        Ok(self.change(request, decide).await?.map(|machine| show(&machine, &[])))
     }
 
-    pub async fn machines(
+    pub async fn list_machines(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         page: &Page,
-    ) -> Result<Listed<messages::Machine>, Error> {
-        let look = |sight: &Sight<'_>| {
+    ) -> Result<ListPage<messages::Machine>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
             let found = view::machines(
-                sight,
-                &sight.request().namespace,
+                authz,
+                &authz.request().namespace,
                 page.after.as_deref(),
                 page.size + 1,
             )?;
-            Ok(paged(
+            Ok(paginate(
                 found.iter().map(|it| show(it, &[])).collect(),
                 page,
                 |it: &messages::Machine| it.name.clone(),
             ))
         };
-        self.read(invocation, look).await
+        self.read(request, read).await
     }
 
-    pub async fn machine(
+    pub async fn show_machine(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &Name,
-    ) -> Result<Seen<messages::Machine>, Error> {
-        let look = |sight: &Sight<'_>| {
-            let machine = named(sight, name)?;
-            Ok(show(&machine, &view::secrets(sight, machine.id)?))
+    ) -> Result<ReadResponse<messages::Machine>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let machine = find_machine(authz, name)?;
+            Ok(show(&machine, &view::secrets(authz, machine.id)?))
         };
-        self.read(invocation, look).await
+        self.read(request, read).await
     }
 
     pub async fn revoke_machine(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &Name,
-    ) -> Result<Changed<()>, Error> {
-        let decide = |sight: &Sight<'_>| {
-            let machine = view::machine_named(sight, &sight.request().namespace, name)?;
+    ) -> Result<ChangeResponse<()>, Error> {
+        let decide = |authz: &AuthorizationContext<'_>| {
+            let machine = view::machine_named(authz, &authz.request().namespace, name)?;
             if let Some(machine) = &machine {
-                in_reach(sight, Principal::Machine(machine.id), Right::RevokeMachine)?;
+                manageable_bindings(authz, Principal::Machine(machine.id), Right::RevokeMachine)?;
             }
-            let expected = sight.request().precondition.expected(machine.map(|it| it.revision));
+            let expected = authz.request().precondition.expected(machine.map(|it| it.revision));
             Ok(RevokeMachine {
-                namespace: sight.request().namespace.clone(),
+                namespace: authz.request().namespace.clone(),
                 name: name.clone(),
                 expected,
             })
         };
-        self.change(invocation, decide).await
+        self.change(request, decide).await
     }
 
     /// Creates a login secret for a machine. Returns its id and the secret, of which only a hash is
     /// stored.
     pub async fn create_secret(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &Name,
         new: &messages::CreateMachineSecret,
-    ) -> Result<Changed<(TokenId, Zeroizing<String>)>, Error> {
-        let Minted { id, text, digest } = mint(self.local.seams(), "srm", "")?;
-        let decide = |sight: &Sight<'_>| {
-            let (machine, ceiling) = (named(sight, name)?, Ceiling::of(sight)?);
-            ceiling.check_secret(machine.id)?;
+    ) -> Result<ChangeResponse<(TokenId, Zeroizing<String>)>, Error> {
+        let MintedToken { id, text, digest } = mint(self.local.environment(), "srm", "")?;
+        let decide = |authz: &AuthorizationContext<'_>| {
+            let (machine, escalation) = (find_machine(authz, name)?, EscalationCheck::new(authz)?);
+            escalation.check_secret(machine.id)?;
             if new.uses == Some(0) {
                 return Err(Error::invalid_field("uses", "`uses` must be at least 1"));
             }
@@ -111,33 +119,33 @@ impl Access {
                 id,
                 machine: machine.id,
                 digest,
-                ttl: validate::span("ttl", new.ttl, SECRET_USUAL, SECRET_MAX)?,
+                ttl: validate::span("ttl", new.ttl, SECRET_TTL_DEFAULT, SECRET_TTL_MAX)?,
                 uses: new.uses,
                 source: validate::sources(&new.source)?,
-                persons: ceiling.heirs(),
-                expected: sight.request().precondition.expected(Some(machine.revision)),
+                persons: escalation.inherited_persons(),
+                expected: authz.request().precondition.expected(Some(machine.revision)),
             })
         };
-        Ok(self.change(invocation, decide).await?.map(|id| (id, text)))
+        Ok(self.change(request, decide).await?.map(|id| (id, text)))
     }
 
     pub async fn revoke_secret(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &Name,
         id: TokenId,
-    ) -> Result<Changed<()>, Error> {
-        let decide = |sight: &Sight<'_>| {
-            let machine = named(sight, name)?.id;
-            in_reach(sight, Principal::Machine(machine), Right::RevokeMachine)?;
+    ) -> Result<ChangeResponse<()>, Error> {
+        let decide = |authz: &AuthorizationContext<'_>| {
+            let machine = find_machine(authz, name)?.id;
+            manageable_bindings(authz, Principal::Machine(machine), Right::RevokeMachine)?;
             Ok(RevokeSecret { machine, id })
         };
-        self.change(invocation, decide).await
+        self.change(request, decide).await
     }
 }
 
-fn named(sight: &Sight<'_>, name: &Name) -> Result<Machine, Error> {
-    view::machine_named(sight, &sight.request().namespace, name)?
+fn find_machine(authz: &AuthorizationContext<'_>, name: &Name) -> Result<Machine, Error> {
+    view::machine_named(authz, &authz.request().namespace, name)?
         .ok_or_else(|| Error::not_found(EntityKind::Machine, format!("the machine {name}")))
 }
 

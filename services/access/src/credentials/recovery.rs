@@ -2,30 +2,30 @@
 
 use model::{RecoverAccess, Reject, view};
 use model_types::{ClusterId, Span, TokenId};
-use pipeline::{Consent, Error, Invocation, Minted, mint};
-use trust::{Loosening, Pinned};
+use pipeline::{Error, MintedToken, OperatorConsent, RequestContext, mint};
+use trust::{SafeguardOverride, TrustRoot};
 use zeroize::Zeroizing;
 
+use crate::service::AccessService;
 use crate::validate;
-use crate::service::Access;
 
 const TTL_MAX: Span = Span::from_hours(24);
 
 /// The parameters that operators need to sign an access recovery.
 #[derive(Clone, Debug)]
-pub struct Recovery {
+pub struct RecoveryParameters {
     pub cluster: ClusterId,
-    pub pinned: Pinned,
+    pub pinned: TrustRoot,
     pub number: u32,
 }
 
-impl Access {
+impl AccessService {
     /// Returns the parameters of the next access recovery, from this node's local state.
-    pub fn next_recovery(&self) -> Result<Recovery, Error> {
+    pub fn next_recovery(&self) -> Result<RecoveryParameters, Error> {
         let found =
             self.local.read(|view| Ok::<_, Error>(view::cluster(view)?.zip(view::access(view)?)));
-        let (cluster, access) = found?.ok_or_else(Reject::no_access)?;
-        Ok(Recovery {
+        let (cluster, access) = found?.ok_or_else(Reject::access_control_unavailable)?;
+        Ok(RecoveryParameters {
             cluster: cluster.id,
             pinned: (self.operators)(),
             number: access.recoveries + 1,
@@ -36,24 +36,24 @@ impl Access {
     /// hours.
     pub async fn recover(
         &self,
-        invocation: &Invocation,
-        consent: &Consent,
+        request: &RequestContext,
+        consent: &OperatorConsent,
         ttl: Span,
     ) -> Result<(TokenId, Zeroizing<String>), Error> {
         self.local.barrier().await?;
         let ttl = validate::span("ttl", None, ttl, TTL_MAX)?;
-        let Recovery { cluster, pinned, number } = self.next_recovery()?;
+        let RecoveryParameters { cluster, pinned, number } = self.next_recovery()?;
         let now = self.local.now().max(self.local.read(|view| view::now(view))?);
-        Consent::check(
+        OperatorConsent::check(
             Some(consent),
-            &[Loosening::RecoverAccess { number }],
+            &[SafeguardOverride::RecoverAccess { number }],
             &pinned,
             cluster,
             now,
         )?;
-        let Minted { id, text, digest } = mint(self.local.seams(), "sr", "")?;
-        self.system.ensure_audit_log(invocation.deadline).await?;
-        self.system.commit(RecoverAccess { number, id, digest, ttl }, invocation.deadline).await?;
+        let MintedToken { id, text, digest } = mint(self.local.environment(), "sr", "")?;
+        self.system.ensure_audit_log(request.deadline).await?;
+        self.system.commit(RecoverAccess { number, id, digest, ttl }, request.deadline).await?;
         Ok((id, text))
     }
 }

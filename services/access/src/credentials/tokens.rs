@@ -3,167 +3,174 @@
 use std::collections::BTreeSet;
 
 use model::{
-    Binding, CreateToken, Holder, IssueToken, Principal, Records, Reject, RenewToken, RevokeToken,
-    Token, TokenDetails, usual_scope, view,
+    Binding, CreateToken, IssueToken, Principal, Records, Reject, RenewToken, RevokeToken,
+    RoleHolder, Token, TokenDetails, default_scope, view,
 };
 use model_types::limits::TOKEN_NAME_MAX;
 use model_types::text::is_plain_line;
 use model_types::{NodeId, Right, Scope, Span, TokenId, TokenRole};
 use pipeline::{
-    BeKnown, ChangeAccess, Changed, EntityKind, Error, Invocation, Minted, Page, ReadAccess, Seen,
-    Sight, mint,
+    AuthenticatedOnly, AuthorizationContext, ChangeAccess, ChangeResponse, EntityKind, Error,
+    MintedToken, Page, ReadAccess, ReadResponse, RequestContext, mint,
 };
 use values::TokenKind;
 use zeroize::Zeroizing;
 
-use crate::escalation::Ceiling;
-use crate::validate::{self, invalid};
+use crate::escalation::EscalationCheck;
 use crate::messages;
-use crate::service::{Access, Listed, begun, paged};
 use crate::render;
+use crate::service::{AccessService, ListPage, paginate, require_access_control};
+use crate::validate::{self, invalid};
 
 /// The maximum number of ancestors of a child token. Every request with the child reads all of
 /// them.
-const PARENTS_MAX: usize = 3;
+const ANCESTORS_MAX: usize = 3;
 
-impl Access {
+impl AccessService {
     /// Checks that the request has a valid credential, without requiring any permission.
-    pub async fn authenticate(&self, invocation: &mut Invocation) -> Result<(), Error> {
-        self.requests.authorize::<BeKnown>(invocation).await.map(|permit| drop(permit.spend()))
+    pub async fn authenticate(&self, request: &mut RequestContext) -> Result<(), Error> {
+        self.requests
+            .authorize::<AuthenticatedOnly>(request)
+            .await
+            .map(|permit| drop(permit.spend()))
     }
 
     /// Creates a token and returns its id and secret. If `is_confined`, all its roles are granted
     /// in the request's namespace.
     pub async fn create_token(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         new: &messages::CreateToken,
         is_confined: bool,
-    ) -> Result<Changed<(TokenId, Zeroizing<String>)>, Error> {
-        let Minted { id, text, digest } = mint(self.local.seams(), "sr", "")?;
+    ) -> Result<ChangeResponse<(TokenId, Zeroizing<String>)>, Error> {
+        let MintedToken { id, text, digest } = mint(self.local.environment(), "sr", "")?;
         // A validation error is only returned after the caller has been authorized.
-        let token = token(invocation, (id, digest), new, is_confined);
-        self.system.ensure_access_control(invocation.deadline).await?;
-        let made = if new.parent.is_some() {
-            self.requests.commit_self_service(invocation, |sight| child(sight, token?)).await?
-        } else if self.local.has_access() {
-            self.change(invocation, |sight| within_ceiling(sight, token?)).await?
+        let token = build_token(request, (id, digest), new, is_confined);
+        self.system.ensure_access_control(request.deadline).await?;
+        let created = if new.parent.is_some() {
+            self.requests.commit_self_service(request, |authz| build_child(authz, token?)).await?
+        } else if self.local.has_access_control() {
+            self.change(request, |authz| check_escalation(authz, token?)).await?
         } else {
-            let permit = self.requests.authorize::<ChangeAccess>(invocation).await?;
-            self.requests.commit(invocation, permit, of_older_format(token?, is_confined)?).await?
+            let permit = self.requests.authorize::<ChangeAccess>(request).await?;
+            self.requests.commit(request, permit, to_legacy_change(token?, is_confined)?).await?
         };
-        Ok(made.map(|token| (token.id, text)))
+        Ok(created.map(|token| (token.id, text)))
     }
 
-    pub async fn tokens(
+    pub async fn list_tokens(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         kind: TokenKind,
         page: &Page,
-    ) -> Result<Listed<messages::Token>, Error> {
-        let look = |sight: &Sight<'_>| {
+    ) -> Result<ListPage<messages::Token>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
             let (list, after) =
-                ((&sight.request().namespace, kind == TokenKind::Session), page.after.as_deref());
+                ((&authz.request().namespace, kind == TokenKind::Session), page.after.as_deref());
             let mut tokens = Vec::new();
-            if view::access(sight)?.is_some() {
-                for id in view::token_ids(sight, list, after, page.size + 1)? {
-                    tokens.extend(view::token(sight, id)?);
+            if view::access(authz)?.is_some() {
+                for id in view::token_ids(authz, list, after, page.size + 1)? {
+                    tokens.extend(view::token(authz, id)?);
                 }
             } else if kind == TokenKind::Token {
-                tokens = view::tokens(sight)?;
-                tokens.retain(|token| Some(token.place().as_str()) > after);
-                tokens.sort_by_cached_key(Token::place);
+                tokens = view::tokens(authz)?;
+                tokens.retain(|token| Some(token.sort_key().as_str()) > after);
+                tokens.sort_by_cached_key(Token::sort_key);
             }
-            let (tokens, next) = paged(tokens, page, Token::place);
+            let (tokens, next) = paginate(tokens, page, Token::sort_key);
             let (sees_all, mut listed) =
-                (sight.may(Right::ListTokens, &Scope::Cluster)?, Vec::new());
+                (authz.is_allowed(Right::ListTokens, &Scope::Cluster)?, Vec::new());
             for token in &tokens {
                 if sees_all
-                    || view::token_details(sight, token.id)?.is_none_or(|it| !it.is_of_cluster)
+                    || view::token_details(authz, token.id)?.is_none_or(|it| !it.is_of_cluster)
                 {
-                    listed.push(show(sight, token, sees_all)?);
+                    listed.push(show(authz, token, sees_all)?);
                 }
             }
             Ok((listed, next))
         };
-        self.requests.read::<ReadAccess, _>(invocation, look).await
+        self.requests.read::<ReadAccess, _>(request, read).await
     }
 
     /// Revokes a token. A token needs no permission to revoke itself or its descendants.
     pub async fn revoke_token(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         id: TokenId,
-    ) -> Result<Changed<()>, Error> {
-        let own = |sight: &Sight<'_>| {
-            let shown = sight.caller().token.as_ref().map(|(id, _)| *id);
-            (shown == Some(id) || is_ancestor(sight, id)?)
+    ) -> Result<ChangeResponse<()>, Error> {
+        let own = |authz: &AuthorizationContext<'_>| {
+            let presented = authz.caller().token.as_ref().map(|(id, _)| *id);
+            (presented == Some(id) || is_ancestor(authz, id)?)
                 .then_some(RevokeToken { id })
                 .ok_or(Error::Forbidden)
         };
-        if self.requests.read_authenticated_locally(invocation, own).is_ok() {
-            return self.requests.commit_self_service(invocation, own).await;
+        if self.requests.read_authenticated_locally(request, own).is_ok() {
+            return self.requests.commit_self_service(request, own).await;
         }
-        let look = |sight: &Sight<'_>| reach(sight, id, Right::RevokeToken);
-        let (permit, _) = self.requests.decide::<ChangeAccess, _>(invocation, look).await?;
-        self.requests.commit(invocation, permit, RevokeToken { id }).await
+        let read = |authz: &AuthorizationContext<'_>| {
+            manageable_token_bindings(authz, id, Right::RevokeToken)
+        };
+        let (permit, _) = self.requests.decide::<ChangeAccess, _>(request, read).await?;
+        self.requests.commit(request, permit, RevokeToken { id }).await
     }
 
     /// Extends a token's lifetime. The caller must be an ancestor of the token, or be allowed to
     /// create an equivalent token.
     pub async fn renew_token(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         id: TokenId,
         ttl: Option<values::Span>,
-    ) -> Result<Changed<messages::Token>, Error> {
-        let renewal = |sight: &Sight<'_>| {
-            let details = view::token_details(sight, id)?.ok_or_else(|| missing(id))?;
-            let whole = details.ttl.filter(|_| details.session.is_none() && !details.is_recovery);
+    ) -> Result<ChangeResponse<messages::Token>, Error> {
+        let renewal = |authz: &AuthorizationContext<'_>| {
+            let details = view::token_details(authz, id)?.ok_or_else(|| token_not_found(id))?;
+            let original_ttl =
+                details.ttl.filter(|_| details.session.is_none() && !details.is_recovery);
             let never = || {
                 Error::WrongState(
                     "sessions, recovery tokens and tokens that never expire cannot be renewed"
                         .into(),
                 )
             };
-            let whole = whole.ok_or_else(never)?;
-            Ok(RenewToken { id, ttl: ttl.map_or(whole, |it| Span(it.0)).min(whole) })
+            let original_ttl = original_ttl.ok_or_else(never)?;
+            Ok(RenewToken { id, ttl: ttl.map_or(original_ttl, |it| Span(it.0)).min(original_ttl) })
         };
         let done =
-            if self.requests.read_authenticated_locally(invocation, |sight| is_ancestor(sight, id))
+            if self.requests.read_authenticated_locally(request, |authz| is_ancestor(authz, id))
                 == Ok(true)
             {
-                let decide = |sight: &Sight<'_>| {
-                    let details = view::token_details(sight, id)?;
-                    let details = details.filter(|it| it.namespace == sight.request().namespace);
-                    check_home(sight, &details.ok_or_else(|| missing(id))?)?;
-                    renewal(sight)
+                let decide = |authz: &AuthorizationContext<'_>| {
+                    let details = view::token_details(authz, id)?;
+                    let details = details.filter(|it| it.namespace == authz.request().namespace);
+                    check_child_namespace(authz, &details.ok_or_else(|| token_not_found(id))?)?;
+                    renewal(authz)
                 };
-                self.requests.commit_self_service(invocation, decide).await?
+                self.requests.commit_self_service(request, decide).await?
             } else {
-                let decide = |sight: &Sight<'_>| {
-                    let ceiling = Ceiling::of(sight)?;
-                    for binding in reach(sight, id, Right::CreateToken)? {
-                        ceiling.check_role(binding.role, &binding.scope)?;
+                let decide = |authz: &AuthorizationContext<'_>| {
+                    let escalation = EscalationCheck::new(authz)?;
+                    for binding in manageable_token_bindings(authz, id, Right::CreateToken)? {
+                        escalation.check_role(binding.role, &binding.scope)?;
                     }
-                    renewal(sight)
+                    renewal(authz)
                 };
-                self.change(invocation, decide).await?
+                self.change(request, decide).await?
             };
         done.try_map(|()| {
-            self.local
-                .read(|view| show(view, &view::token(view, id)?.ok_or_else(|| missing(id))?, false))
+            self.local.read(|view| {
+                show(view, &view::token(view, id)?.ok_or_else(|| token_not_found(id))?, false)
+            })
         })
     }
 
     /// Lists the tokens used since `node` joined the cluster, whose secrets that node may have
     /// seen.
-    pub async fn seen_by(
+    pub async fn tokens_seen_by(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         node: NodeId,
-    ) -> Result<Seen<Vec<messages::Token>>, Error> {
-        let seen = self.requests.read::<ReadAccess, _>(invocation, |view| {
+    ) -> Result<ReadResponse<Vec<messages::Token>>, Error> {
+        let seen = self.requests.read::<ReadAccess, _>(request, |view| {
             let member = view::member(view, node)?
                 .ok_or_else(|| Error::not_found(EntityKind::Node, format!("node {node}")))?;
             let (mut seen, mut page) = (Vec::new(), view::tokens_after(view, None)?);
@@ -185,13 +192,13 @@ impl Access {
 }
 
 /// Validates the request and builds the token to issue. Does not check for privilege escalation.
-fn token(
-    invocation: &Invocation,
+fn build_token(
+    request: &RequestContext,
     (id, digest): (TokenId, [u8; 32]),
     new: &messages::CreateToken,
     is_confined: bool,
 ) -> Result<IssueToken, Error> {
-    let (name, namespace) = (new.name.clone(), invocation.namespace.clone());
+    let (name, namespace) = (new.name.clone(), request.namespace.clone());
     if name.is_empty() || name.len() > TOKEN_NAME_MAX || !is_plain_line(&name) {
         return Err(Error::invalid_field(
             "name",
@@ -208,52 +215,61 @@ fn token(
         return Err(invalid("`operator` is a cluster-wide role: create the token at /v1/tokens"));
     }
     let scope =
-        |role| if is_confined { Scope::Namespace(namespace.clone()) } else { usual_scope(role) };
+        |role| if is_confined { Scope::Namespace(namespace.clone()) } else { default_scope(role) };
     let roles = new.roles.iter().map(|role| (scope(*role), *role)).collect();
     let source = validate::sources(&new.source)?;
     let details = TokenDetails { namespace, source, ttl, ..TokenDetails::default() };
     Ok(IssueToken { id, name, digest, details, until: None, roles })
 }
 
-fn within_ceiling(sight: &Sight<'_>, mut token: IssueToken) -> Result<IssueToken, Error> {
+fn check_escalation(
+    authz: &AuthorizationContext<'_>,
+    mut token: IssueToken,
+) -> Result<IssueToken, Error> {
     if token.roles.iter().any(|(scope, _)| *scope == Scope::Cluster) {
-        sight.permit(Right::CreateToken, &Scope::Cluster, sight.context())?;
+        authz.require(Right::CreateToken, &Scope::Cluster, authz.policy_context())?;
     }
-    let ceiling = Ceiling::of(sight)?;
-    token.roles.iter().try_for_each(|(scope, role)| ceiling.check_role(*role, scope))?;
-    token.details.owner = Some(sight.caller().principal.clone());
-    token.details.persons = ceiling.heirs();
+    let escalation = EscalationCheck::new(authz)?;
+    token.roles.iter().try_for_each(|(scope, role)| escalation.check_role(*role, scope))?;
+    token.details.owner = Some(authz.caller().principal.clone());
+    token.details.persons = escalation.inherited_persons();
     Ok(token)
 }
 
-fn child(sight: &Sight<'_>, mut token: IssueToken) -> Result<IssueToken, Error> {
-    begun(sight)?;
-    let (caller, ceiling) = (sight.caller(), Ceiling::of(sight)?);
-    let (parent, of_parent) = caller
+fn build_child(
+    authz: &AuthorizationContext<'_>,
+    mut token: IssueToken,
+) -> Result<IssueToken, Error> {
+    require_access_control(authz)?;
+    let (caller, escalation) = (authz.caller(), EscalationCheck::new(authz)?);
+    let (parent, parent_details) = caller
         .token
         .as_ref()
         .ok_or_else(|| invalid("only a token or session can create a child token: log in first"))?;
-    token.roles.iter().try_for_each(|(scope, role)| ceiling.check_child(*role, scope))?;
+    token.roles.iter().try_for_each(|(scope, role)| escalation.check_child(*role, scope))?;
     // Creating a child requires no permission, so keep a child without roles in its parent's
     // namespace. Otherwise it could use up another namespace's quota.
     if token.roles.is_empty() {
-        token.details.namespace = of_parent.namespace.clone();
-        token.details.is_of_cluster = of_parent.is_of_cluster;
+        token.details.namespace = parent_details.namespace.clone();
+        token.details.is_of_cluster = parent_details.is_of_cluster;
     }
-    check_home(sight, &token.details)?;
-    if of_parent.parents.len() >= PARENTS_MAX {
-        return Err(invalid(format!("a token must have at most {PARENTS_MAX} ancestors")));
+    check_child_namespace(authz, &token.details)?;
+    if parent_details.parents.len() >= ANCESTORS_MAX {
+        return Err(invalid(format!("a token must have at most {ANCESTORS_MAX} ancestors")));
     }
-    token.details.parents = of_parent.parents.iter().chain([parent]).copied().collect();
+    token.details.parents = parent_details.parents.iter().chain([parent]).copied().collect();
     token.details.owner = Some(caller.principal.clone());
-    token.details.persons = ceiling.heirs();
+    token.details.persons = escalation.inherited_persons();
     Ok(IssueToken { until: caller.expires_at, ..token })
 }
 
 /// Checks that a child token's namespace exists and is not frozen. A parent's requests for its
 /// child skip the usual authorization, which would check this.
-fn check_home(sight: &Sight<'_>, child: &TokenDetails) -> Result<(), Error> {
-    let home = sight.site_of(&Scope::Namespace(child.namespace.clone()))?;
+fn check_child_namespace(
+    authz: &AuthorizationContext<'_>,
+    child: &TokenDetails,
+) -> Result<(), Error> {
+    let home = authz.load_resource(&Scope::Namespace(child.namespace.clone()))?;
     if !home.namespace_exists() {
         return Err(Error::not_found(
             EntityKind::Namespace,
@@ -263,35 +279,43 @@ fn check_home(sight: &Sight<'_>, child: &TokenDetails) -> Result<(), Error> {
     if home.is_frozen() && !child.is_of_cluster { Err(Error::Frozen) } else { Ok(()) }
 }
 
-fn of_older_format(token: IssueToken, is_confined: bool) -> Result<CreateToken, Error> {
+fn to_legacy_change(token: IssueToken, is_confined: bool) -> Result<CreateToken, Error> {
     let IssueToken { id, name, digest, details, roles, .. } = token;
     let roles: BTreeSet<_> = roles.into_iter().map(|(_, role)| role).collect();
     if is_confined || roles.contains(&TokenRole::Admin) || !details.source.is_empty() {
-        return Err(Reject::no_access().into());
+        return Err(Reject::access_control_unavailable().into());
     }
     Ok(CreateToken { id, name, digest, roles, ttl: details.ttl })
 }
 
-fn is_ancestor(sight: &Sight<'_>, id: TokenId) -> Result<bool, Error> {
-    let both = sight.caller().token.as_ref().zip(view::token_details(sight, id)?);
-    Ok(both.is_some_and(|((shown, _), details)| details.parents.contains(shown)))
+fn is_ancestor(authz: &AuthorizationContext<'_>, id: TokenId) -> Result<bool, Error> {
+    let both = authz.caller().token.as_ref().zip(view::token_details(authz, id)?);
+    Ok(both.is_some_and(|((presented, _), details)| details.parents.contains(presented)))
 }
 
 /// Returns the bindings of a token in the request's namespace. Managing a cluster-wide token
 /// requires `right` at cluster scope.
-fn reach(sight: &Sight<'_>, id: TokenId, right: Right) -> Result<Vec<Binding>, Error> {
-    let details = view::token_details(sight, id)?;
-    if details.as_ref().is_some_and(|it| it.namespace != sight.request().namespace) {
-        return Err(missing(id));
+fn manageable_token_bindings(
+    authz: &AuthorizationContext<'_>,
+    id: TokenId,
+    right: Right,
+) -> Result<Vec<Binding>, Error> {
+    let details = view::token_details(authz, id)?;
+    if details.as_ref().is_some_and(|it| it.namespace != authz.request().namespace) {
+        return Err(token_not_found(id));
     }
     let TokenDetails { is_of_cluster, session, .. } = details.unwrap_or_default();
     if is_of_cluster {
-        sight.permit(right, &Scope::Cluster, sight.context())?;
+        authz.require(right, &Scope::Cluster, authz.policy_context())?;
     }
-    crate::bindings::in_reach(sight, session.map_or(Principal::Token(id), |it| it.principal), right)
+    crate::bindings::manageable_bindings(
+        authz,
+        session.map_or(Principal::Token(id), |it| it.principal),
+        right,
+    )
 }
 
-fn missing(id: TokenId) -> Error {
+fn token_not_found(id: TokenId) -> Error {
     Error::not_found(EntityKind::Token, format!("the token {id}"))
 }
 
@@ -299,7 +323,7 @@ fn missing(id: TokenId) -> Error {
 /// are hidden.
 fn show(records: &impl Records, token: &Token, sees_all: bool) -> Result<messages::Token, Error> {
     let (details, own) = (view::token_details(records, token.id)?, Principal::Token(token.id));
-    let mut bindings = view::bindings_of(records, &Holder::Principal(own.clone()))?;
+    let mut bindings = view::bindings_of(records, &RoleHolder::Principal(own.clone()))?;
     let home = details.as_ref().map(|it| &it.namespace);
     bindings.retain(|it| sees_all || it.scope == Scope::Cluster || it.scope.namespace() == home);
     let roles: BTreeSet<_> = match details {

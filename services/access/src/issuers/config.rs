@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use identity::Unfit;
-use model::{Fetching, IssuerConfig, JwtIssuer, Vouches};
+use identity::IssuerConfigError;
+use model::{CredentialRules, IssuerConfig, JwksFetchConfig, JwtIssuer};
 use model_types::issuer::{
     CertificateRules, IssuerKind, JwtAlgorithm, JwtKey, JwtOptions, JwtRules, SubjectSource,
     SubjectType,
@@ -11,7 +11,7 @@ use model_types::issuer::{
 use model_types::limits::{GROUPS_MAX, ISSUER_KEYS_MAX, SINK_TEXT_MAX, SUBJECT_NAME_MAX};
 use model_types::text::is_plain_line;
 use model_types::{Name, Span};
-use pipeline::{Error, MACHINES};
+use pipeline::{Error, MACHINE_ISSUER};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 
@@ -20,29 +20,29 @@ use crate::validate::{self, invalid};
 
 const HOUR: Span = Span::from_hours(1);
 const DAY: Span = Span::from_hours(24);
-const REFRESH: Span = Span(15 * 60_000);
+const REFRESH_DEFAULT: Span = Span(15 * 60_000);
 /// The maximum number of entries in a list option, such as `audiences`.
-const WORDS_MAX: usize = 16;
+const LIST_ENTRIES_MAX: usize = 16;
 /// The default `iss` claim of Kubernetes service account tokens.
-const KUBERNETES: &str = "https://kubernetes.default.svc.cluster.local";
+const KUBERNETES_DEFAULT_ISSUER: &str = "https://kubernetes.default.svc.cluster.local";
 
 /// Builds the issuer configuration from a request. `verified_email` is the default for
 /// `require_verified_email`, which applies if the subject is an email address.
-pub(super) fn read(
+pub(super) fn from_request(
     name: &Name,
-    asked: &PutIssuer,
+    params: &PutIssuer,
     options: &IssuerOptions,
     verified_email: Option<bool>,
 ) -> Result<IssuerConfig, Error> {
-    if *name == MACHINES {
+    if *name == MACHINE_ISSUER {
         return Err(invalid(format!(
-            "an issuer must not be named `{MACHINES}`, because policies use that name for \
+            "an issuer must not be named `{MACHINE_ISSUER}`, because policies use that name for \
              machines"
         )));
     }
-    check_fields(asked, options)?;
-    let subject = asked.subject.clone().unwrap_or_default();
-    let patterns = asked.groups.clone().unwrap_or_default().patterns;
+    check_fields(params, options)?;
+    let subject = params.subject.clone().unwrap_or_default();
+    let patterns = params.groups.clone().unwrap_or_default().patterns;
     if patterns.len() > GROUPS_MAX {
         return Err(Error::invalid_field(
             "groups.patterns",
@@ -50,25 +50,26 @@ pub(super) fn read(
         ));
     }
     for text in patterns.keys().chain(patterns.values()) {
-        line("groups.patterns", text, SUBJECT_NAME_MAX)?;
+        check_line("groups.patterns", text, SUBJECT_NAME_MAX)?;
     }
-    let vouches = match asked.kind {
-        IssuerKind::Certificate => Vouches::Certificates(certificates(asked)?),
+    let vouches = match params.kind {
+        IssuerKind::Certificate => CredentialRules::Certificates(certificate_rules(params)?),
         IssuerKind::Jwt | IssuerKind::Kubernetes => {
-            let of = Box::new(jwts(asked)?);
-            match jwt_options(options, verified_email.filter(|_| of.rules.has_email_subject()))? {
+            let issuer = Box::new(jwt_issuer(params)?);
+            match jwt_options(options, verified_email.filter(|_| issuer.rules.has_email_subject()))?
+            {
                 // Without options, use the variant that state format 4 supports. An unchanged
                 // issuer then compares equal and keeps its sessions.
-                options if options == JwtOptions::default() => Vouches::Jwts(of),
-                options => Vouches::JwtsWithOptions(of, options),
+                options if options == JwtOptions::default() => CredentialRules::Jwts(issuer),
+                options => CredentialRules::JwtsWithOptions(issuer, options),
             }
         }
     };
-    let are_people = asked.kind == IssuerKind::Jwt || subject.from == Some(SubjectSource::Email);
-    let usual = if are_people { SubjectType::User } else { SubjectType::Service };
+    let are_people = params.kind == IssuerKind::Jwt || subject.from == Some(SubjectSource::Email);
+    let default = if are_people { SubjectType::User } else { SubjectType::Service };
     Ok(IssuerConfig {
-        kind: asked.kind,
-        subject_type: subject.r#type.unwrap_or(usual),
+        kind: params.kind,
+        subject_type: subject.r#type.unwrap_or(default),
         patterns,
         vouches,
     })
@@ -113,11 +114,11 @@ fn check_fields(it: &PutIssuer, options: &IssuerOptions) -> Result<(), Error> {
     }
 }
 
-fn jwts(asked: &PutIssuer) -> Result<JwtIssuer, Error> {
-    let usual = |text: &str| (asked.kind == IssuerKind::Kubernetes).then(|| text.to_owned());
-    let url = asked.url.clone().or(usual(KUBERNETES));
-    let mut audiences = words("audiences", &asked.audiences)?;
-    audiences.extend(usual("strongroom").filter(|_| asked.audiences.is_empty()));
+fn jwt_issuer(params: &PutIssuer) -> Result<JwtIssuer, Error> {
+    let default = |text: &str| (params.kind == IssuerKind::Kubernetes).then(|| text.to_owned());
+    let url = params.url.clone().or(default(KUBERNETES_DEFAULT_ISSUER));
+    let mut audiences = check_list("audiences", &params.audiences)?;
+    audiences.extend(default("strongroom").filter(|_| params.audiences.is_empty()));
     if audiences.is_empty() {
         return Err(Error::invalid_field(
             "audiences",
@@ -126,50 +127,50 @@ fn jwts(asked: &PutIssuer) -> Result<JwtIssuer, Error> {
         ));
     }
     let (mfa, subject) =
-        (asked.mfa.clone().unwrap_or_default(), asked.subject.clone().unwrap_or_default());
-    let groups_claim = asked.groups.as_ref().and_then(|it| it.claim.as_deref());
+        (params.mfa.clone().unwrap_or_default(), params.subject.clone().unwrap_or_default());
+    let groups_claim = params.groups.as_ref().and_then(|it| it.claim.as_deref());
     let algorithms =
-        if asked.algorithms.is_empty() { JwtAlgorithm::ALL } else { &asked.algorithms };
+        if params.algorithms.is_empty() { JwtAlgorithm::ALL } else { &params.algorithms };
     let rules = JwtRules {
-        url: line("url", &url.unwrap_or_default(), SINK_TEXT_MAX)?,
+        url: check_line("url", &url.unwrap_or_default(), SINK_TEXT_MAX)?,
         audiences,
         algorithms: algorithms.iter().copied().collect(),
-        max_age: validate::span("max_age", asked.max_age, HOUR, Span::from_hours(24 * 366))?,
-        subject_claim: line(
+        max_age: validate::span("max_age", params.max_age, HOUR, Span::from_hours(24 * 366))?,
+        subject_claim: check_line(
             "subject.claim",
             subject.claim.as_deref().unwrap_or("sub"),
             SUBJECT_NAME_MAX,
         )?,
         groups_claim: groups_claim
-            .map(|it| line("groups.claim", it, SUBJECT_NAME_MAX))
+            .map(|it| check_line("groups.claim", it, SUBJECT_NAME_MAX))
             .transpose()?,
-        mfa_amr: words("mfa.amr", &mfa.amr)?,
-        mfa_acr: words("mfa.acr", &mfa.acr)?,
+        mfa_amr: check_list("mfa.amr", &mfa.amr)?,
+        mfa_acr: check_list("mfa.acr", &mfa.acr)?,
     };
-    let stale_for = validate::span("stale_for", asked.stale_for, DAY, Span::from_hours(24 * 30))?;
-    let fetching = Fetching {
-        jwks_url: asked
+    let stale_for = validate::span("stale_for", params.stale_for, DAY, Span::from_hours(24 * 30))?;
+    let fetching = JwksFetchConfig {
+        jwks_url: params
             .jwks_url
             .as_deref()
-            .map(|it| line("jwks_url", it, SINK_TEXT_MAX))
+            .map(|it| check_line("jwks_url", it, SINK_TEXT_MAX))
             .transpose()?,
         refresh: validate::span(
             "refresh",
-            asked.refresh,
-            REFRESH.min(Span((stale_for.0 / 2).max(1_000))),
+            params.refresh,
+            REFRESH_DEFAULT.min(Span((stale_for.0 / 2).max(1_000))),
             stale_for,
         )?,
         stale_for,
     };
-    let login = asked.login.as_ref().map(|login| {
-        words("login.scopes", &login.scopes)?;
+    let login = params.login.as_ref().map(|login| {
+        check_list("login.scopes", &login.scopes)?;
         let scopes =
             if login.scopes.is_empty() { vec!["openid".to_owned()] } else { login.scopes.clone() };
-        Ok::<_, Error>((line("login.client_id", &login.client_id, SUBJECT_NAME_MAX)?, scopes))
+        Ok::<_, Error>((check_line("login.client_id", &login.client_id, SUBJECT_NAME_MAX)?, scopes))
     });
-    let ca_pem = asked.ca_pem.as_deref().map(|pem| pem_of("ca_pem", pem)).transpose()?;
-    let fetching = (asked.keys.is_none() && !asked.review).then_some(fetching);
-    Ok(JwtIssuer { rules, fetching, ca_pem, review: asked.review, login: login.transpose()? })
+    let ca_pem = params.ca_pem.as_deref().map(|pem| certificates_pem("ca_pem", pem)).transpose()?;
+    let fetching = (params.keys.is_none() && !params.review).then_some(fetching);
+    Ok(JwtIssuer { rules, fetching, ca_pem, review: params.review, login: login.transpose()? })
 }
 
 fn jwt_options(options: &IssuerOptions, verified_email: Option<bool>) -> Result<JwtOptions, Error> {
@@ -179,12 +180,14 @@ fn jwt_options(options: &IssuerOptions, verified_email: Option<bool>) -> Result<
             format!("`options.groups_filter` must have at most {GROUPS_MAX} entries"),
         ));
     }
-    let patterns =
-        options.groups_filter.iter().map(|it| line("options.groups_filter", it, SUBJECT_NAME_MAX));
+    let patterns = options
+        .groups_filter
+        .iter()
+        .map(|it| check_line("options.groups_filter", it, SUBJECT_NAME_MAX));
     let secret = options
         .client_secret
         .as_ref()
-        .map(|it| line("options.client_secret", it, SUBJECT_NAME_MAX));
+        .map(|it| check_line("options.client_secret", it, SUBJECT_NAME_MAX));
     Ok(JwtOptions {
         require_groups: options.require_groups,
         groups_filter: patterns.collect::<Result<_, _>>()?,
@@ -195,11 +198,11 @@ fn jwt_options(options: &IssuerOptions, verified_email: Option<bool>) -> Result<
 
 /// Parses the JWKs in the request. Keys for other purposes are skipped with a warning, because
 /// providers publish encryption keys in the same set.
-pub(super) fn pasted_keys(
-    asked: &PutIssuer,
+pub(super) fn inline_keys(
+    params: &PutIssuer,
     config: &IssuerConfig,
 ) -> Result<(Option<Vec<JwtKey>>, Vec<String>), Error> {
-    let (Some(jwks), Some(of)) = (&asked.keys, config.jwts()) else {
+    let (Some(jwks), Some(issuer)) = (&params.keys, config.jwts()) else {
         return Ok((None, Vec::new()));
     };
     if jwks.len() > ISSUER_KEYS_MAX {
@@ -210,14 +213,14 @@ pub(super) fn pasted_keys(
     }
     let (mut keys, mut skipped) = (BTreeSet::new(), Vec::new());
     for (at, jwk) in jwks.iter().enumerate() {
-        match identity::read_key(jwk, &of.rules.algorithms) {
+        match identity::read_key(jwk, &issuer.rules.algorithms) {
             Ok(key) => drop(keys.insert(key)),
             Err(
-                why @ (Unfit::NotForSigning
-                | Unfit::KeyType
-                | Unfit::Algorithm
-                | Unfit::NotAllowed
-                | Unfit::RsaBits(_)),
+                why @ (IssuerConfigError::NotForSigning
+                | IssuerConfigError::KeyType
+                | IssuerConfigError::Algorithm
+                | IssuerConfigError::NotAllowed
+                | IssuerConfigError::RsaBits(_)),
             ) => {
                 skipped.push(format!("`keys[{at}]`: {why}"));
             }
@@ -236,15 +239,15 @@ pub(super) fn pasted_keys(
 }
 
 /// Decodes PEM certificates to DER.
-pub(super) fn certificates_of(field: &str, text: &str) -> Result<Vec<Vec<u8>>, Error> {
-    Ok(CertificateDer::pem_slice_iter(pem_of(field, text)?.as_bytes())
+pub(super) fn decode_certificates(field: &str, text: &str) -> Result<Vec<Vec<u8>>, Error> {
+    Ok(CertificateDer::pem_slice_iter(certificates_pem(field, text)?.as_bytes())
         .flatten()
         .map(|it| it.to_vec())
         .collect())
 }
 
-fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
-    let roots = certificates_of("roots_pem", asked.roots_pem.as_deref().unwrap_or_default())?;
+fn certificate_rules(params: &PutIssuer) -> Result<CertificateRules, Error> {
+    let roots = decode_certificates("roots_pem", params.roots_pem.as_deref().unwrap_or_default())?;
     if !(1..=ISSUER_KEYS_MAX).contains(&roots.len()) {
         return Err(Error::invalid_field(
             "roots_pem",
@@ -256,9 +259,9 @@ fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
             Error::invalid_field("roots_pem", format!("`roots_pem`, certificate {at}: {why}"))
         })?;
     }
-    let subject_from = asked.subject.as_ref().and_then(|it| it.from).unwrap_or(SubjectSource::Uri);
+    let subject_from = params.subject.as_ref().and_then(|it| it.from).unwrap_or(SubjectSource::Uri);
     let trust_domain =
-        asked.trust_domain.as_deref().map(|it| it.strip_prefix("spiffe://").unwrap_or(it));
+        params.trust_domain.as_deref().map(|it| it.strip_prefix("spiffe://").unwrap_or(it));
     let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || ".-_".contains(it);
     if trust_domain
         .is_some_and(|it| subject_from != SubjectSource::Uri || !it.chars().all(is_plain))
@@ -270,34 +273,34 @@ fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
         ));
     }
     let trust_domain =
-        trust_domain.map(|it| line("trust_domain", it, SUBJECT_NAME_MAX)).transpose()?;
+        trust_domain.map(|it| check_line("trust_domain", it, SUBJECT_NAME_MAX)).transpose()?;
     Ok(CertificateRules { roots, subject_from, trust_domain })
 }
 
 /// Keeps only the certificates of a PEM text, so that an accidentally included private key is not
 /// stored.
-fn pem_of(field: &str, text: &str) -> Result<String, Error> {
+fn certificates_pem(field: &str, text: &str) -> Result<String, Error> {
     let pem = files::pem::certificates(text.as_bytes());
     pem.map(|it| it.as_str().to_owned())
         .map_err(|why| Error::invalid_field(field, format!("`{field}`: {why}")))
 }
 
-fn words(field: &str, given: &[String]) -> Result<BTreeSet<String>, Error> {
-    if given.len() > WORDS_MAX {
+fn check_list(field: &str, input: &[String]) -> Result<BTreeSet<String>, Error> {
+    if input.len() > LIST_ENTRIES_MAX {
         return Err(Error::invalid_field(
             field,
-            format!("`{field}` must have at most {WORDS_MAX} entries"),
+            format!("`{field}` must have at most {LIST_ENTRIES_MAX} entries"),
         ));
     }
-    given.iter().map(|word| line(field, word, SUBJECT_NAME_MAX)).collect()
+    input.iter().map(|word| check_line(field, word, SUBJECT_NAME_MAX)).collect()
 }
 
-fn line(field: &str, text: &str, most: usize) -> Result<String, Error> {
-    if (1..=most).contains(&text.len()) && is_plain_line(text) {
+fn check_line(field: &str, text: &str, max: usize) -> Result<String, Error> {
+    if (1..=max).contains(&text.len()) && is_plain_line(text) {
         return Ok(text.to_owned());
     }
     Err(Error::invalid_field(
         field,
-        format!("`{field}` must be 1 to {most} bytes without control or invisible characters"),
+        format!("`{field}` must be 1 to {max} bytes without control or invisible characters"),
     ))
 }

@@ -8,37 +8,37 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use model::{Fetch, Issuer, IssuerBody, IssuerConfig, JwtIssuer, NoteKeys, view};
+use model::{Issuer, IssuerBody, IssuerConfig, JwksFetchAttempt, JwtIssuer, NoteKeys, view};
 use model_types::Name;
 use model_types::issuer::{IssuerKind, JwtKey};
-use outbound::{Hosts, Undelivered, Url};
+use outbound::{AllowedHosts, SendError, Url};
 use pipeline::{EntityKind, Error};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use crate::metrics::{FETCH_FAILURES, FETCHES};
-use crate::service::{Access, Fetches, Kubernetes};
+use crate::service::{AccessService, FetchTimes, KubernetesApi};
 
-const UNKNOWN_KEY_EVERY: Duration = Duration::from_mins(1);
+const UNKNOWN_KEY_FETCH_INTERVAL: Duration = Duration::from_mins(1);
 /// How long to wait before retrying a failed fetch, unless the issuer's `refresh` interval is
 /// shorter.
-const AGAIN_AFTER: Duration = Duration::from_mins(1);
-const COMMIT: Duration = Duration::from_secs(5);
+const RETRY_DELAY: Duration = Duration::from_mins(1);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of characters of a fetch error to store.
 const ERROR_MAX: usize = 256;
-const DISCOVERY: &str = "/.well-known/openid-configuration";
+const DISCOVERY_PATH: &str = "/.well-known/openid-configuration";
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Unfetched {
+pub(crate) enum FetchError {
     #[error(transparent)]
-    Url(#[from] outbound::Unfit),
+    Url(#[from] outbound::DestinationError),
     #[error(transparent)]
-    Answer(#[from] Undelivered),
+    Response(#[from] SendError),
     #[error(transparent)]
-    Keys(#[from] identity::Unfit),
+    Keys(#[from] identity::IssuerConfigError),
     #[error(transparent)]
-    File(#[from] files::Unread),
+    File(#[from] files::FileReadError),
     #[error("its keys are on another host: name them in `jwks_url`")]
     OtherHost,
     #[error(
@@ -46,62 +46,65 @@ pub(crate) enum Unfetched {
     )]
     ReviewForbidden,
     #[error("the response is not a TokenReview")]
-    NoReview,
+    InvalidReview,
 }
 
-impl Access {
-    pub(crate) fn fetches_of(&self, issuer: &Name) -> Arc<Mutex<Fetches>> {
+impl AccessService {
+    pub(crate) fn fetch_lock(&self, issuer: &Name) -> Arc<Mutex<FetchTimes>> {
         let mut all = self.fetches.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(all.entry(issuer.clone()).or_default())
     }
 
     /// Refetches an issuer's keys after a JWT with an unknown key id, at most once a minute.
     /// Returns whether the keys changed.
-    pub async fn look_for_key(&self, issuer: &Name) -> bool {
-        let Ok(mut held) = self.fetches_of(issuer).try_lock_owned() else { return false };
+    pub async fn refresh_for_unknown_key(&self, issuer: &Name) -> bool {
+        let Ok(mut guard) = self.fetch_lock(issuer).try_lock_owned() else { return false };
         if !self.local.is_leader()
-            || held.for_unknown_key.is_some_and(|at| at.elapsed() < UNKNOWN_KEY_EVERY)
+            || guard.for_unknown_key.is_some_and(|at| at.elapsed() < UNKNOWN_KEY_FETCH_INTERVAL)
         {
             return false;
         }
-        held.for_unknown_key = Some(Instant::now());
+        guard.for_unknown_key = Some(Instant::now());
         // Fetch in a separate task, so that a client that disconnects cannot cancel this minute's
         // only fetch.
         let (access, issuer) = (self.clone(), issuer.clone());
-        tokio::spawn(async move { access.renew_keys(&issuer, &held).await }).await.unwrap_or(false)
+        tokio::spawn(async move { access.refresh_keys(&issuer, &guard).await })
+            .await
+            .unwrap_or(false)
     }
 
-    pub(crate) fn take_if_due(
+    pub(crate) fn lock_if_refresh_due(
         &self,
         issuer: &Issuer,
-    ) -> Result<Option<OwnedMutexGuard<Fetches>>, Error> {
+    ) -> Result<Option<OwnedMutexGuard<FetchTimes>>, Error> {
         let (body, last) = self.local.read(|view| {
             Ok::<_, Error>((
                 view::issuer_body(view, issuer)?,
-                view::keys_fetched(view, &issuer.name)?,
+                view::jwks_fetch_status(view, &issuer.name)?,
             ))
         })?;
         let Some(fetching) = body.config.fetching() else { return Ok(None) };
         let refresh = Duration::from_millis(fetching.refresh.0);
-        let again = refresh.min(AGAIN_AFTER);
+        let retry_delay = refresh.min(RETRY_DELAY);
         let age = Duration::from_millis(self.local.now().0.saturating_sub(last.tried_at.0));
-        let held = self.fetches_of(&issuer.name).try_lock_owned().ok();
+        let guard = self.fetch_lock(&issuer.name).try_lock_owned().ok();
         // Also check the local time of the last fetch, because its result may not have been
         // committed.
-        let held = held.filter(|it| it.when_due.is_none_or(|at| at.elapsed() >= again));
-        let mut held = held.filter(|_| age >= if last.error.is_some() { again } else { refresh });
-        if let Some(held) = &mut held {
-            held.when_due = Some(Instant::now());
+        let guard = guard.filter(|it| it.scheduled.is_none_or(|at| at.elapsed() >= retry_delay));
+        let mut guard =
+            guard.filter(|_| age >= if last.error.is_some() { retry_delay } else { refresh });
+        if let Some(guard) = &mut guard {
+            guard.scheduled = Some(Instant::now());
         }
-        Ok(held)
+        Ok(guard)
     }
 
     /// Fetches and commits an issuer's keys as a system change. Returns whether the keys changed.
-    pub(crate) async fn renew_keys(&self, issuer: &Name, _: &Fetches) -> bool {
+    pub(crate) async fn refresh_keys(&self, issuer: &Name, _: &FetchTimes) -> bool {
         let renewing = async {
-            let note = self.fetch_for(issuer).await?;
-            let has_changed = note.keys.is_some();
-            self.system.commit(note, Instant::now() + COMMIT).await.map(|()| has_changed)
+            let update = self.fetch_key_update(issuer).await?;
+            let has_changed = update.keys.is_some();
+            self.system.commit(update, Instant::now() + COMMIT_TIMEOUT).await.map(|()| has_changed)
         };
         renewing.await.unwrap_or_else(|error: Error| {
             tracing::debug!(%issuer, %error, "could not update the issuer's keys; keeping the current keys");
@@ -119,7 +122,7 @@ impl Access {
         Ok((issuer, body))
     }
 
-    pub(crate) async fn fetch_for(&self, name: &Name) -> Result<NoteKeys, Error> {
+    pub(crate) async fn fetch_key_update(&self, name: &Name) -> Result<NoteKeys, Error> {
         let (issuer, body) = self.fetching_issuer(name)?;
         let (keys, fetch) = self.fetch(name, &body.config).await;
         let keys = keys.filter(|keys| *keys != body.keys);
@@ -140,47 +143,55 @@ impl Access {
         &self,
         issuer: &Name,
         config: &IssuerConfig,
-    ) -> (Option<Vec<JwtKey>>, Fetch) {
+    ) -> (Option<Vec<JwtKey>>, JwksFetchAttempt) {
         let by = self.local.node_id();
-        let Some(of) = config.jwts() else { return (None, Fetch { by, error: None }) };
+        let Some(jwt_issuer) = config.jwts() else {
+            return (None, JwksFetchAttempt { by, error: None });
+        };
         FETCHES.inc();
-        let fetched = self.keys(config.kind, of).await;
+        let fetched = self.download_keys(config.kind, jwt_issuer).await;
         let error = fetched.as_ref().err().map(|error| {
             FETCH_FAILURES.inc();
             tracing::warn!(%issuer, %error, "the keys of an issuer could not be fetched");
             error.to_string().chars().take(ERROR_MAX).collect()
         });
-        (fetched.ok(), Fetch { by, error })
+        (fetched.ok(), JwksFetchAttempt { by, error })
     }
 
-    async fn keys(&self, kind: IssuerKind, of: &JwtIssuer) -> Result<Vec<JwtKey>, Unfetched> {
-        let jwks = if let Some(own) = self.own_kubernetes(kind, of).await? {
-            let (url, token) = own.at("/openid/v1/jwks")?;
+    async fn download_keys(
+        &self,
+        kind: IssuerKind,
+        jwt_issuer: &JwtIssuer,
+    ) -> Result<Vec<JwtKey>, FetchError> {
+        let jwks = if let Some(own) = self.own_kubernetes(kind, jwt_issuer).await? {
+            let (url, token) = own.url_and_token("/openid/v1/jwks")?;
             url.get_json(Some(token.trim())).await?
-        } else if let Some(url) = of.fetching.as_ref().and_then(|it| it.jwks_url.as_ref()) {
-            self.url(of, url, "")?.get_json(None).await?
+        } else if let Some(url) = jwt_issuer.fetching.as_ref().and_then(|it| it.jwks_url.as_ref()) {
+            self.url(jwt_issuer, url, "")?.get_json(None).await?
         } else {
-            let discovery = self.url(of, &of.rules.url, DISCOVERY)?;
-            let uri = identity::jwks_uri(&discovery.get_json(None).await?, &of.rules.url)?;
-            let url = Some(self.url(of, &uri, "")?).filter(|url| url.host() == discovery.host());
-            url.ok_or(Unfetched::OtherHost)?.get_json(None).await?
+            let discovery = self.url(jwt_issuer, &jwt_issuer.rules.url, DISCOVERY_PATH)?;
+            let uri = identity::jwks_uri(&discovery.get_json(None).await?, &jwt_issuer.rules.url)?;
+            let url =
+                Some(self.url(jwt_issuer, &uri, "")?).filter(|url| url.host() == discovery.host());
+            url.ok_or(FetchError::OtherHost)?.get_json(None).await?
         };
-        Ok(identity::read_keys(&jwks, &of.rules.algorithms)?)
+        Ok(identity::read_keys(&jwks, &jwt_issuer.rules.algorithms)?)
     }
 
     /// Rejects an issuer configuration with a URL that this node is not allowed to connect to.
-    pub(crate) fn check_reach(&self, config: &IssuerConfig) -> Result<(), Error> {
-        let is_asked = |of: &&JwtIssuer| of.review || of.fetching.is_some();
-        let Some(of) = config
+    pub(crate) fn check_url_allowed(&self, config: &IssuerConfig) -> Result<(), Error> {
+        let is_contacted =
+            |jwt_issuer: &&JwtIssuer| jwt_issuer.review || jwt_issuer.fetching.is_some();
+        let Some(jwt_issuer) = config
             .jwts()
-            .filter(is_asked)
-            .filter(|of| self.candidate_kubernetes(config.kind, of).is_none())
+            .filter(is_contacted)
+            .filter(|jwt_issuer| self.candidate_kubernetes(config.kind, jwt_issuer).is_none())
         else {
             return Ok(());
         };
-        let jwks_url = of.fetching.as_ref().and_then(|it| it.jwks_url.as_ref());
-        let (field, url) = jwks_url.map_or(("url", &of.rules.url), |url| ("jwks_url", url));
-        self.url(of, url, "")
+        let jwks_url = jwt_issuer.fetching.as_ref().and_then(|it| it.jwks_url.as_ref());
+        let (field, url) = jwks_url.map_or(("url", &jwt_issuer.rules.url), |url| ("jwks_url", url));
+        self.url(jwt_issuer, url, "")
             .map(drop)
             .map_err(|why| Error::invalid_field(field, format!("`{field}`: {why}")))
     }
@@ -190,60 +201,67 @@ impl Access {
     pub(crate) async fn own_kubernetes(
         &self,
         kind: IssuerKind,
-        of: &JwtIssuer,
-    ) -> Result<Option<&Kubernetes>, Unfetched> {
-        let Some(own) = self.candidate_kubernetes(kind, of) else { return Ok(None) };
-        let (url, token) = own.at(DISCOVERY)?;
+        jwt_issuer: &JwtIssuer,
+    ) -> Result<Option<&KubernetesApi>, FetchError> {
+        let Some(own) = self.candidate_kubernetes(kind, jwt_issuer) else { return Ok(None) };
+        let (url, token) = own.url_and_token(DISCOVERY_PATH)?;
         match url.get_json(Some(&token)).await {
-            Ok(document) => Ok((identity::jwks_uri(&document, &of.rules.url)
-                != Err(identity::Unfit::OtherIssuer))
+            Ok(document) => Ok((identity::jwks_uri(&document, &jwt_issuer.rules.url)
+                != Err(identity::IssuerConfigError::IssuerMismatch))
             .then_some(own)),
             // The API server may have OIDC discovery disabled. A token review is still safe,
             // because the server only accepts its own tokens.
-            Err(Undelivered::Refused { status: 403 | 404, .. }) if of.review => Ok(Some(own)),
+            Err(SendError::Refused { status: 403 | 404, .. }) if jwt_issuer.review => Ok(Some(own)),
             Err(error) => Err(error.into()),
         }
     }
 
     /// Returns the local Kubernetes API server, unless the issuer has its own CA, JWKS URL or
     /// reviewer and so belongs to another cluster.
-    fn candidate_kubernetes(&self, kind: IssuerKind, of: &JwtIssuer) -> Option<&Kubernetes> {
-        let is_elsewhere = of.ca_pem.is_some()
-            || of.fetching.as_ref().is_some_and(|it| it.jwks_url.is_some())
-            || self.reviewer_file(of).is_some();
+    fn candidate_kubernetes(
+        &self,
+        kind: IssuerKind,
+        jwt_issuer: &JwtIssuer,
+    ) -> Option<&KubernetesApi> {
+        let is_elsewhere = jwt_issuer.ca_pem.is_some()
+            || jwt_issuer.fetching.as_ref().is_some_and(|it| it.jwks_url.is_some())
+            || self.reviewer_file(jwt_issuer).is_some();
         self.options.kubernetes.as_ref().filter(|_| kind == IssuerKind::Kubernetes && !is_elsewhere)
     }
 
-    pub(crate) fn reviewer_file(&self, of: &JwtIssuer) -> Option<&PathBuf> {
-        self.options.reviewers.get(of.rules.url.trim_end_matches('/'))
+    pub(crate) fn reviewer_file(&self, jwt_issuer: &JwtIssuer) -> Option<&PathBuf> {
+        self.options.reviewers.get(jwt_issuer.rules.url.trim_end_matches('/'))
     }
 
     pub(crate) fn url(
         &self,
-        of: &JwtIssuer,
+        jwt_issuer: &JwtIssuer,
         base: &str,
         path: &str,
-    ) -> Result<Url, outbound::Unfit> {
-        Url::parse(&joined(base, path), of.ca_pem.as_deref(), &self.options.hosts)?
-            .through(self.options.proxy.as_ref())
-            .private()
+    ) -> Result<Url, outbound::DestinationError> {
+        Url::parse(&join_url(base, path), jwt_issuer.ca_pem.as_deref(), &self.options.hosts)?
+            .with_proxy(self.options.proxy.as_ref())
+            .require_confidential()
     }
 }
 
-impl Kubernetes {
+impl KubernetesApi {
     /// Returns the API server URL for `path` and the service account token. The files are reread
     /// each time, because the kubelet rotates the token.
-    pub(crate) fn at(&self, path: &str) -> Result<(Url, Zeroizing<String>), Unfetched> {
+    pub(crate) fn url_and_token(&self, path: &str) -> Result<(Url, Zeroizing<String>), FetchError> {
         let ca = self.ca_file.as_deref().map(files::read_text).transpose()?;
         let url = Url::parse(
-            &joined(&self.url, path),
+            &join_url(&self.url, path),
             ca.as_ref().map(|it| it.as_str()),
-            &Hosts::default(),
+            &AllowedHosts::default(),
         )?;
-        Ok((url.private()?, files::read_text(&self.token_file)?.as_str().to_owned().into()))
+        Ok((
+            url.require_confidential()?,
+            files::read_text(&self.token_file)?.as_str().to_owned().into(),
+        ))
     }
 }
 
-fn joined(base: &str, path: &str) -> String {
+fn join_url(base: &str, path: &str) -> String {
     if path.is_empty() { base.to_owned() } else { format!("{}{path}", base.trim_end_matches('/')) }
 }

@@ -2,23 +2,23 @@
 
 use std::sync::Arc;
 
-use identity::{Jwt, Refused};
+use identity::{CredentialError, Jwt};
 use model::{ISSUER_OPTIONS_FORMAT, Issuer, IssuerConfig, view};
 use model_types::issuer::IssuerKind;
-use outbound::Undelivered;
-use pipeline::{Credential, Error, Invocation, digests};
+use outbound::SendError;
+use pipeline::{Credential, Error, RequestContext, digests};
 use values::LoginMethod;
 
-use crate::credentials::login::Shown;
-use crate::issuers::fetch::Unfetched;
-use crate::service::Access;
+use crate::credentials::login::LoginRequest;
+use crate::issuers::fetch::FetchError;
+use crate::service::AccessService;
 
-const REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
+const TOKEN_REVIEW_PATH: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReviewError {
     #[error(transparent)]
-    Rejected(#[from] Refused),
+    Rejected(#[from] CredentialError),
     #[error(
         "the API server does not accept it as the credential for its own review: \
          set `reviewers` in the [access] section of every node"
@@ -26,39 +26,37 @@ pub(crate) enum ReviewError {
     NoReviewer,
     /// The review could not be performed, so the token's validity is unknown.
     #[error("tokens cannot be reviewed: {0}")]
-    Unavailable(#[from] Unfetched),
+    Unavailable(#[from] FetchError),
 }
 
-impl Access {
+impl AccessService {
     /// Verifies a login's token with a Kubernetes TokenReview. Returns `None` if the issuer does
     /// not use reviews.
     pub(crate) async fn review(
         &self,
-        invocation: &Invocation,
-        shown: &Shown,
+        request: &RequestContext,
+        login: &LoginRequest,
     ) -> Result<Option<Credential>, Error> {
-        let jwt = Jwt::parse(shown.text.as_bytes())
+        let jwt = Jwt::parse(login.text.as_bytes())
             .ok()
-            .filter(|_| shown.method == LoginMethod::Kubernetes);
+            .filter(|_| login.method == LoginMethod::Kubernetes);
         let Some(jwt) = jwt else { return Ok(None) };
         self.local.barrier().await?;
         for issuer in self.local.read(|view| view::issuers(view))? {
             if issuer.kind != IssuerKind::Kubernetes
-                || shown.of.as_deref().is_some_and(|of| issuer.name != of)
+                || login.of.as_deref().is_some_and(|jwt_issuer| issuer.name != jwt_issuer)
             {
                 continue;
             }
             let (issuer, body) = self.stored_issuer(&issuer.name)?;
             // Skip the `iss` comparison if the login names the issuer, because a remote cluster's
             // API server URL may differ from the `iss` of its tokens.
-            if !body
-                .config
-                .jwts()
-                .is_some_and(|of| of.review && (shown.of.is_some() || of.rules.url == jwt.issuer()))
-            {
+            if !body.config.jwts().is_some_and(|jwt_issuer| {
+                jwt_issuer.review && (login.of.is_some() || jwt_issuer.rules.url == jwt.issuer())
+            }) {
                 continue;
             }
-            return match self.review_token(invocation, &issuer, &body.config, &shown.text).await? {
+            return match self.review_token(request, &issuer, &body.config, &login.text).await? {
                 Ok(credential) => Ok(Some(credential)),
                 Err(ReviewError::Rejected(_) | ReviewError::NoReviewer) => {
                     Err(Error::Unauthenticated)
@@ -80,12 +78,12 @@ impl Access {
     /// available.
     pub(crate) async fn review_token(
         &self,
-        invocation: &Invocation,
+        request: &RequestContext,
         issuer: &Issuer,
         config: &IssuerConfig,
         token: &str,
     ) -> Result<Result<Credential, ReviewError>, Error> {
-        let _place = self.reviews.place(invocation).await?;
+        let _permits = self.reviews.acquire(request).await?;
         let result = self.request_review(issuer, config, token).await;
         let failure = result.as_ref().err().filter(|it| matches!(it, ReviewError::Unavailable(_)));
         self.reviews.record(issuer, failure.map(ToString::to_string));
@@ -98,40 +96,46 @@ impl Access {
         config: &IssuerConfig,
         token: &str,
     ) -> Result<Credential, ReviewError> {
-        let (jwt, of) = (Jwt::parse(token.as_bytes())?, config.jwts().ok_or(Refused::Issuer)?);
-        let (url, reviewer) = match self.own_kubernetes(issuer.kind, of).await? {
+        let (jwt, jwt_issuer) =
+            (Jwt::parse(token.as_bytes())?, config.jwts().ok_or(CredentialError::Issuer)?);
+        let (url, reviewer) = match self.own_kubernetes(issuer.kind, jwt_issuer).await? {
             // Check `iss` here, because the local API server would accept its tokens regardless of
             // which issuer the login names.
-            Some(_) if of.rules.url != jwt.issuer() => return Err(Refused::Issuer.into()),
-            Some(own) => own.at(REVIEWS).map(|(url, reviewer)| (url, Some(reviewer)))?,
+            Some(_) if jwt_issuer.rules.url != jwt.issuer() => {
+                return Err(CredentialError::Issuer.into());
+            }
+            Some(own) => {
+                own.url_and_token(TOKEN_REVIEW_PATH).map(|(url, reviewer)| (url, Some(reviewer)))?
+            }
             None => {
                 let reviewer =
-                    self.reviewer_file(of).map(|file| files::read_text(file)).transpose();
+                    self.reviewer_file(jwt_issuer).map(|file| files::read_text(file)).transpose();
                 (
-                    self.url(of, &of.rules.url, REVIEWS).map_err(Unfetched::from)?,
-                    reviewer.map_err(Unfetched::from)?,
+                    self.url(jwt_issuer, &jwt_issuer.rules.url, TOKEN_REVIEW_PATH)
+                        .map_err(FetchError::from)?,
+                    reviewer.map_err(FetchError::from)?,
                 )
             }
         };
-        let request = identity::review_request(token, &of.rules.audiences);
+        let request = identity::review_request(token, &jwt_issuer.rules.audiences);
         let response =
             match url.post_json(Some(reviewer.as_ref().map_or(token, |it| it)), request).await {
                 Ok(response) => response,
-                Err(Undelivered::Refused { status: 401, .. }) if reviewer.is_none() => {
+                Err(SendError::Refused { status: 401, .. }) if reviewer.is_none() => {
                     return Err(ReviewError::NoReviewer);
                 }
-                Err(Undelivered::Refused { status: 403, .. }) => {
-                    return Err(Unfetched::ReviewForbidden.into());
+                Err(SendError::Refused { status: 403, .. }) => {
+                    return Err(FetchError::ReviewForbidden.into());
                 }
-                Err(error) => return Err(Unfetched::from(error).into()),
+                Err(error) => return Err(FetchError::from(error).into()),
             };
-        let mut identity = match identity::reviewed(
+        let mut identity = match identity::parse_review_response(
             &response,
-            &of.rules.audiences,
+            &jwt_issuer.rules.audiences,
             &config.patterns,
             self.local.now(),
         ) {
-            Err(Refused::Malformed) => return Err(Unfetched::NoReview.into()),
+            Err(CredentialError::Malformed) => return Err(FetchError::InvalidReview.into()),
             result => result?,
         };
         // Use the JWT's issue time instead of the review time. Otherwise a revoked principal could
@@ -140,7 +144,7 @@ impl Access {
         Ok(Credential::Reviewed {
             issuer: issuer.name.clone(),
             revision: issuer.revision,
-            digests: digests(token.as_bytes(), jwt.twin().as_deref()),
+            digests: digests(token.as_bytes(), jwt.malleated().as_deref()),
             identity: Arc::new(identity),
         })
     }

@@ -8,17 +8,17 @@ use std::sync::{Mutex, PoisonError};
 
 use model::Issuer;
 use model_types::{Name, Revision};
-use pipeline::{Error, Invocation};
+use pipeline::{Error, RequestContext};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
 use crate::metrics::REVIEW_FAILURES;
 
-const AT_ONCE: usize = 32;
-const AT_ONCE_OF_ONE: usize = 4;
+const CONCURRENT_MAX: usize = 32;
+const CONCURRENT_PER_ADDRESS_MAX: usize = 4;
 
 #[derive(Debug)]
-pub(crate) struct Reviews {
+pub(crate) struct ReviewLimiter {
     all: Semaphore,
     /// Per-address concurrency limits, indexed by one byte of the client address's hash.
     queues: Vec<Semaphore>,
@@ -27,11 +27,11 @@ pub(crate) struct Reviews {
     failures: Mutex<BTreeMap<Name, (Revision, String)>>,
 }
 
-impl Default for Reviews {
+impl Default for ReviewLimiter {
     fn default() -> Self {
-        let queues = (0..=u8::MAX).map(|_| Semaphore::new(AT_ONCE_OF_ONE)).collect();
+        let queues = (0..=u8::MAX).map(|_| Semaphore::new(CONCURRENT_PER_ADDRESS_MAX)).collect();
         Self {
-            all: Semaphore::new(AT_ONCE),
+            all: Semaphore::new(CONCURRENT_MAX),
             queues,
             hash: RandomState::new(),
             failures: Mutex::default(),
@@ -39,7 +39,7 @@ impl Default for Reviews {
     }
 }
 
-impl Reviews {
+impl ReviewLimiter {
     /// Logs only the first of consecutive failures, because unauthenticated clients can cause them.
     pub(crate) fn record(&self, issuer: &Issuer, failure: Option<String>) {
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
@@ -58,18 +58,18 @@ impl Reviews {
         failures.get(&issuer.name).filter(|it| it.0 == issuer.configured).map(|it| it.1.clone())
     }
 
-    pub(crate) async fn place(
+    pub(crate) async fn acquire(
         &self,
-        invocation: &Invocation,
+        request: &RequestContext,
     ) -> Result<[SemaphorePermit<'_>; 2], Error> {
-        self.place_for(invocation.origin.source, invocation.deadline).await.ok_or_else(|| {
+        self.acquire_for(request.origin.source, request.deadline).await.ok_or_else(|| {
             Error::RateLimited(
                 "too many logins are waiting for a Kubernetes token review: try again later".into(),
             )
         })
     }
 
-    async fn place_for(
+    async fn acquire_for(
         &self,
         source: Option<IpAddr>,
         deadline: Instant,
@@ -90,16 +90,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn one_address_leaves_places_to_others() {
-        let (reviews, now) = (Reviews::default(), Instant::now());
+    async fn one_address_cannot_take_all_permits() {
+        let (reviews, now) = (ReviewLimiter::default(), Instant::now());
         let address = |number: u8| Some(IpAddr::from([10, 0, 0, number]));
         let mut held = Vec::new();
-        while let Some(place) = reviews.place_for(address(0), now).await {
-            held.push(place);
+        while let Some(permit) = reviews.acquire_for(address(0), now).await {
+            held.push(permit);
         }
-        assert_eq!(held.len(), AT_ONCE_OF_ONE);
+        assert_eq!(held.len(), CONCURRENT_PER_ADDRESS_MAX);
         let mut others = (1..=u8::MAX).map(address);
         let other = others.find(|it| reviews.queue(*it).available_permits() > 0).unwrap();
-        assert!(reviews.place_for(other, now).await.is_some());
+        assert!(reviews.acquire_for(other, now).await.is_some());
     }
 }

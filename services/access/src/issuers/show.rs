@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use model::{Issuer, IssuerBody, KeysFetched, Vouches};
+use model::{CredentialRules, Issuer, IssuerBody, JwksFetchStatus};
 use values::Span;
 
 use super::warnings::warnings;
@@ -12,13 +12,13 @@ use crate::render;
 pub(super) fn show(
     issuer: &Issuer,
     IssuerBody { config, keys }: &IssuerBody,
-    fetched: KeysFetched,
+    fetched: JwksFetchStatus,
     review_failure: Option<String>,
 ) -> messages::Issuer {
     let (jwts, fetching) = (config.jwts(), config.fetching());
     let rules = jwts.map(|it| &it.rules);
     let certificates =
-        if let Vouches::Certificates(it) = &config.vouches { Some(it) } else { None };
+        if let CredentialRules::Certificates(it) = &config.vouches { Some(it) } else { None };
     let groups = IssuerGroups {
         claim: rules.and_then(|it| it.groups_claim.clone()),
         patterns: config.patterns.clone(),
@@ -27,7 +27,7 @@ pub(super) fn show(
         amr: it.mfa_amr.iter().cloned().collect(),
         acr: it.mfa_acr.iter().cloned().collect(),
     });
-    let KeysFetched { succeeded_at, by, error, .. } = fetched;
+    let JwksFetchStatus { succeeded_at, by, error, .. } = fetched;
     let options = config.options().clone();
     messages::Issuer {
         name: issuer.name.to_string(),

@@ -1,6 +1,6 @@
 //! Settings of an issuer that are valid, but unsafe or unlikely to do what the admin meant.
 
-use model::{IssuerConfig, Vouches};
+use model::{CredentialRules, IssuerConfig};
 use model_types::issuer::{IssuerKind, SubjectSource};
 
 pub(super) fn warnings(config: &IssuerConfig) -> Vec<String> {
@@ -43,7 +43,7 @@ fn can_match(config: &IssuerConfig, pattern: &str) -> bool {
             || pattern.split_once('*').is_some_and(|(start, _)| prefix.starts_with(start))
     };
     match &config.vouches {
-        Vouches::Certificates(rules) => match (&rules.trust_domain, rules.subject_from) {
+        CredentialRules::Certificates(rules) => match (&rules.trust_domain, rules.subject_from) {
             (Some(domain), _) => can_start_with(&format!("spiffe://{domain}/")),
             (None, SubjectSource::Dns) => !pattern.contains(char::is_uppercase),
             // Subjects look like `CN=a,O=b`, but OpenSSL prints `/O=b/CN=a` or `O = b, CN = a`.
@@ -52,7 +52,7 @@ fn can_match(config: &IssuerConfig, pattern: &str) -> bool {
             }
             (None, SubjectSource::Uri | SubjectSource::Email | SubjectSource::CommonName) => true,
         },
-        Vouches::Jwts(_) | Vouches::JwtsWithOptions(..) => {
+        CredentialRules::Jwts(_) | CredentialRules::JwtsWithOptions(..) => {
             config.kind != IssuerKind::Kubernetes || can_start_with("system:serviceaccount:")
         }
     }

@@ -1,10 +1,10 @@
 //! Warns about principals, groups, issuers and keys in a policy that cannot match anything.
 
-use model::{Broken, IssuerConfig, Principal, Records, Vouches, view};
+use model::{CredentialRules, IssuerConfig, Principal, Records, StateReadError, view};
 use model_types::issuer::{IssuerKind, SubjectType};
 use model_types::{Name, Scope};
-use pipeline::{MACHINES, principal_of};
-use policy::{Kind, Referent};
+use pipeline::{MACHINE_ISSUER, parse_policy_principal};
+use policy::{PrincipalKind, Referent};
 
 /// Why a name matches no caller.
 struct NoMatch(String);
@@ -16,7 +16,7 @@ pub(super) struct ReferenceChecker<'a, R> {
 }
 
 impl<'a, R: Records> ReferenceChecker<'a, R> {
-    pub(super) fn new(records: &'a R, scope: &'a Scope) -> Result<Self, Broken> {
+    pub(super) fn new(records: &'a R, scope: &'a Scope) -> Result<Self, StateReadError> {
         let mut issuers = Vec::new();
         for issuer in view::issuers(records)? {
             let config = view::issuer_body(records, &issuer)?.config;
@@ -25,7 +25,7 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
         Ok(Self { records, scope, issuers })
     }
 
-    pub(super) fn warning(&self, referent: &Referent) -> Result<Option<String>, Broken> {
+    pub(super) fn warning(&self, referent: &Referent) -> Result<Option<String>, StateReadError> {
         let Self { records, scope, .. } = *self;
         Ok(match referent {
             Referent::Principal(kind, id) => self.principal_warning(*kind, id)?,
@@ -33,7 +33,7 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
                 Ok((issuer, config, group)) => group_warning(issuer, config, group, *denies),
                 Err(NoMatch(warning)) => Some(warning),
             },
-            Referent::Issuer(name) => self.issuer(name).err().filter(|_| name != MACHINES).map(|it| it.0),
+            Referent::Issuer(name) => self.issuer(name).err().filter(|_| name != MACHINE_ISSUER).map(|it| it.0),
             Referent::Subject(text) => self.resolve(text, None).ok().map(|(_, _, subject)| {
                 format!("principal.subject does not include the issuer: write {subject:?}")
             }),
@@ -66,8 +66,12 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
         })
     }
 
-    fn principal_warning(&self, kind: Kind, id: &str) -> Result<Option<String>, Broken> {
-        Ok(if let Some(Principal::Token(id)) = principal_of(kind, id) {
+    fn principal_warning(
+        &self,
+        kind: PrincipalKind,
+        id: &str,
+    ) -> Result<Option<String>, StateReadError> {
+        Ok(if let Some(Principal::Token(id)) = parse_policy_principal(kind, id) {
             if view::token_details(self.records, id)?.is_some_and(|it| it.session.is_some()) {
                 Some("this is a session: name the User or Service that logged in".into())
             } else {
@@ -75,7 +79,7 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
                     .is_none()
                     .then(|| format!("no token has the id {id}"))
             }
-        } else if let Some(Principal::Machine(id)) = principal_of(kind, id) {
+        } else if let Some(Principal::Machine(id)) = parse_policy_principal(kind, id) {
             view::machine(self.records, id)?
                 .is_none()
                 .then(|| format!("no machine has the id {id}"))
@@ -95,7 +99,7 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
     fn resolve<'i>(
         &self,
         id: &'i str,
-        kind: Option<Kind>,
+        kind: Option<PrincipalKind>,
     ) -> Result<(&'i str, &IssuerConfig, &'i str), NoMatch> {
         let Some((issuer, name)) = id.split_once('/').filter(|(issuer, _)| !issuer.is_empty())
         else {
@@ -105,8 +109,8 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
         };
         let config = self.issuer(issuer)?;
         let actual = match config.subject_type {
-            SubjectType::User => Kind::User,
-            SubjectType::Service => Kind::Service,
+            SubjectType::User => PrincipalKind::User,
+            SubjectType::Service => PrincipalKind::Service,
         };
         if let Some(kind) = kind.filter(|kind| *kind != actual) {
             return Err(NoMatch(format!(
@@ -153,7 +157,7 @@ fn group_warning(issuer: &str, config: &IssuerConfig, group: &str, denies: bool)
 }
 
 fn subject_prefix(config: &IssuerConfig) -> Option<&'static str> {
-    if let Vouches::Certificates(rules) = &config.vouches {
+    if let CredentialRules::Certificates(rules) = &config.vouches {
         return rules.trust_domain.is_some().then_some("spiffe://");
     }
     (config.kind == IssuerKind::Kubernetes).then_some("system:serviceaccount:")

@@ -3,25 +3,25 @@
 use gateway::requests;
 use model_types::Span;
 use model_types::TokenRole::{Auditor, Officer, Operator, User};
-use pipeline::{Page, Place};
+use pipeline::{Page, RequestTarget};
 use serde_json::json;
 use service_fixture::{Outcome, TestNode, first_page, for_each_seed};
 
-use crate::issuer::Issuer;
+use crate::issuer::TestIssuer;
 use crate::support::{AccessRequests, parse};
 
 #[test]
 fn a_caller_has_exactly_the_roles_of_its_own_and_its_groups_bindings() {
     let node = TestNode::start();
-    let ann = Issuer::register(&node).user("ann", json!({"groups": ["ops"]}));
+    let ann = TestIssuer::register(&node).user("ann", json!({"groups": ["ops"]}));
     let root = node.root();
     root.namespace_with_key("a");
     root.namespace_with_key("b");
     // Returns the caller and scope for creating a binding in a namespace, or cluster-wide for
     // `None`.
     let binder = |scope: Option<&str>| match scope {
-        Some(namespace) => (root.in_namespace(namespace), Place::Namespace),
-        None => (root.clone(), Place::Cluster),
+        Some(namespace) => (root.in_namespace(namespace), RequestTarget::Namespace),
+        None => (root.clone(), RequestTarget::Cluster),
     };
     for_each_seed(12, &|random| {
         let mut bindings = Vec::new();
@@ -66,22 +66,30 @@ fn a_binding_needs_an_existing_subject_and_a_role_that_fits_the_scope() {
         ("machine:elsewhere", User, "no machine of the namespace a"),
         (&token.principal, Operator, "`operator` is a cluster-wide role"),
     ] {
-        root.bind(Place::Namespace, subject, role).assert_error("invalid_argument", message);
+        root.bind(RequestTarget::Namespace, subject, role)
+            .assert_error("invalid_argument", message);
     }
     let machine = root.create_machine("m").unwrap();
-    assert_eq!(root.bind(Place::Namespace, "machine:m", User).unwrap().subject, machine.principal);
+    assert_eq!(
+        root.bind(RequestTarget::Namespace, "machine:m", User).unwrap().subject,
+        machine.principal
+    );
 }
 
 #[test]
 fn lists_are_filtered_by_subject_and_role_and_paged_by_id() {
     let node = TestNode::start();
-    Issuer::register(&node);
+    TestIssuer::register(&node);
     let root = node.root().create_namespace("a");
-    node.root().bind(Place::Namespace, "user:corp/ann", User).unwrap();
+    node.root().bind(RequestTarget::Namespace, "user:corp/ann", User).unwrap();
     let mut all = Vec::new();
     for subject in ["user:corp/ann", "user:corp/bob", "group:corp/ops"] {
         for role in [User, Officer] {
-            all.push((root.bind(Place::Namespace, subject, role).unwrap().id, subject, role));
+            all.push((
+                root.bind(RequestTarget::Namespace, subject, role).unwrap().id,
+                subject,
+                role,
+            ));
         }
     }
     all.sort();
@@ -89,7 +97,7 @@ fn lists_are_filtered_by_subject_and_role_and_paged_by_id() {
     for (subject, role) in [(None, None), (ann, None), (None, Some(User)), (ann, Some(User))] {
         let (mut listed, mut page) = (Vec::new(), first_page(2));
         loop {
-            let (place, subject) = (Place::Namespace, subject.map(String::from));
+            let (place, subject) = (RequestTarget::Namespace, subject.map(String::from));
             let (found, after) =
                 root.send(&requests::ListBindings { place, subject, role, page }).unwrap().value;
             listed.extend(found.into_iter().map(|binding| binding.id));
@@ -108,9 +116,9 @@ fn lists_are_filtered_by_subject_and_role_and_paged_by_id() {
 #[test]
 fn revoking_a_principal_rejects_earlier_jwts_and_keeps_its_bindings() {
     let node = TestNode::start();
-    let (issuer, root) = (Issuer::register(&node), node.root().namespace_with_key("default"));
+    let (issuer, root) = (TestIssuer::register(&node), node.root().namespace_with_key("default"));
     let (ann, bob) = (issuer.user("ann", json!({})), issuer.user("bob", json!({})));
-    root.bind(Place::Namespace, &ann.principal, User).unwrap();
+    root.bind(RequestTarget::Namespace, &ann.principal, User).unwrap();
     ann.encrypt("k").unwrap();
 
     node.advance(Span(5_000));

@@ -2,12 +2,12 @@
 
 use model_types::Minting;
 use model_types::TokenRole::{self, Admin, Auditor, Officer, Operator, User};
-use pipeline::{Error, Place};
+use pipeline::{Error, RequestTarget};
 use serde_json::json;
 use service_fixture::{Caller, Options, Outcome, TestNode, for_each_seed};
 
 use self::Allowed::{Always, IfMintingIsOpen, Never};
-use crate::issuer::Issuer;
+use crate::issuer::TestIssuer;
 use crate::support::{AccessRequests, forbid, on_key, permit};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -28,10 +28,11 @@ struct Setup<'n> {
 fn for_each_minting(test: &dyn Fn(&Setup<'_>)) {
     for minting in [Minting::Within, Minting::Open] {
         let node = TestNode::start_with(Options { minting, ..Options::default() });
-        let ann = Issuer::register(&node).user("ann", json!({"groups": ["ops"]})).in_namespace("a");
+        let ann =
+            TestIssuer::register(&node).user("ann", json!({"groups": ["ops"]})).in_namespace("a");
         let root = node.root().namespace_with_key("a");
-        root.bind(Place::Namespace, &ann.principal, Admin).unwrap();
-        root.create_namespace("b").bind(Place::Namespace, &ann.principal, User).unwrap();
+        root.bind(RequestTarget::Namespace, &ann.principal, Admin).unwrap();
+        root.create_namespace("b").bind(RequestTarget::Namespace, &ann.principal, User).unwrap();
         test(&Setup { minting, root, ann });
     }
 }
@@ -102,7 +103,7 @@ fn grants_to_own_groups_tokens_and_machines_count_as_grants_to_the_caller() {
             for caller in [ann, &own_token] {
                 let case = format!("{} grants to {subject}", caller.principal);
                 setup.check(allowed, &case, caller, &|caller| {
-                    caller.bind(Place::Namespace, subject, User).map(drop)
+                    caller.bind(RequestTarget::Namespace, subject, User).map(drop)
                 });
             }
             setup.check(allowed, subject, ann, &|caller| {
@@ -112,7 +113,7 @@ fn grants_to_own_groups_tokens_and_machines_count_as_grants_to_the_caller() {
         // A token does not know the groups of its creator, so it counts as a member of all of them.
         for (allowed, caller) in [(Always, ann), (IfMintingIsOpen, &own_token)] {
             setup.check(allowed, "another group", caller, &|caller| {
-                caller.bind(Place::Namespace, "group:corp/sales", User).map(drop)
+                caller.bind(RequestTarget::Namespace, "group:corp/sales", User).map(drop)
             });
         }
     });
@@ -136,7 +137,7 @@ fn a_policy_that_could_match_the_caller_needs_the_permission_that_it_grants() {
             (Always, format!("forbid(principal, {encrypt});")),
         ] {
             setup.check(allowed, &text, ann, &|caller| {
-                caller.put_policy(Place::Namespace, "p", &text).map(drop)
+                caller.put_policy(RequestTarget::Namespace, "p", &text).map(drop)
             });
         }
     });
@@ -148,14 +149,14 @@ fn a_machine_secret_needs_every_permission_of_the_machine() {
         let other_admin = root.cluster_token(&[Admin]);
         // In cases without a role, the machine gets a policy that permits key export instead.
         for (allowed, machine, namespace, place, role) in [
-            (Always, "admin-of-a", "a", Place::Namespace, Some(Admin)),
-            (Always, "user-of-b", "b", Place::Namespace, Some(User)),
-            (IfMintingIsOpen, "user-of-a", "a", Place::Namespace, Some(User)),
-            (Never, "officer-of-b", "b", Place::Namespace, Some(Officer)),
-            (Never, "cluster-admin", "default", Place::Cluster, Some(Admin)),
-            (IfMintingIsOpen, "namespace-policy", "a", Place::Namespace, None),
+            (Always, "admin-of-a", "a", RequestTarget::Namespace, Some(Admin)),
+            (Always, "user-of-b", "b", RequestTarget::Namespace, Some(User)),
+            (IfMintingIsOpen, "user-of-a", "a", RequestTarget::Namespace, Some(User)),
+            (Never, "officer-of-b", "b", RequestTarget::Namespace, Some(Officer)),
+            (Never, "cluster-admin", "default", RequestTarget::Cluster, Some(Admin)),
+            (IfMintingIsOpen, "namespace-policy", "a", RequestTarget::Namespace, None),
             (IfMintingIsOpen, "key-policy", "a", on_key("k"), None),
-            (Never, "cluster-policy", "default", Place::Cluster, None),
+            (Never, "cluster-policy", "default", RequestTarget::Cluster, None),
         ] {
             let subject = root.create_machine(machine).unwrap().principal;
             let admin = other_admin.in_namespace(namespace);
@@ -177,12 +178,16 @@ fn a_machine_secret_needs_every_permission_of_the_machine() {
 fn open_minting_does_not_apply_to_a_caller_who_manages_access_by_policy() {
     for_each_minting(&|setup @ Setup { root, .. }| {
         let manager = root.create_token(&[]).unwrap();
-        root.put_policy(Place::Namespace, "m", &permit(&manager.principal, "manage_access"))
-            .unwrap();
+        root.put_policy(
+            RequestTarget::Namespace,
+            "m",
+            &permit(&manager.principal, "manage_access"),
+        )
+        .unwrap();
         setup.check(Never, "a token", &manager, &|it| it.create_token(&[User]).map(drop));
         for (allowed, subject) in [(Never, &*manager.principal), (Always, "user:corp/bob")] {
             setup.check(allowed, subject, &manager, &|caller| {
-                caller.bind(Place::Namespace, subject, Admin).map(drop)
+                caller.bind(RequestTarget::Namespace, subject, Admin).map(drop)
             });
         }
     });
@@ -193,7 +198,7 @@ fn a_new_token_cannot_be_used_to_escape_a_forbid() {
     let node = TestNode::start();
     let root = node.root().namespace_with_key("a");
     let admin = root.create_token(&[Admin, User]).unwrap();
-    for place in [Place::Cluster, Place::Namespace, on_key("k")] {
+    for place in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
         root.put_policy(place.clone(), "stop", &forbid(&admin.principal, "encrypt")).unwrap();
         admin.create_token(&[User]).assert_error("forbidden", "a forbid in");
         admin.create_token(&[Admin]).unwrap();
@@ -221,7 +226,9 @@ fn no_sequence_of_grants_among_own_tokens_adds_a_role() {
             let result = match random.below(3) {
                 0 => caller.create_token(&[role]).map(|token| tokens.push(token)),
                 1 => caller.create_child(&[role]).map(|token| tokens.push(token)),
-                _ => caller.bind(Place::Namespace, &random.pick(&tokens).principal, role).map(drop),
+                _ => caller
+                    .bind(RequestTarget::Namespace, &random.pick(&tokens).principal, role)
+                    .map(drop),
             };
             if !initial.contains(&role) {
                 result.assert_code("forbidden");

@@ -3,11 +3,11 @@
 use access_service::messages;
 use gateway::requests;
 use model_types::TokenRole::{Auditor, User};
-use pipeline::Place;
+use pipeline::RequestTarget;
 use serde_json::{Value, json};
 use service_fixture::{Caller, Outcome, TestNode, encrypt_item, for_each_seed, key_name};
 
-use crate::issuer::Issuer;
+use crate::issuer::TestIssuer;
 use crate::support::{AccessRequests, forbid, on_key, parse, permit, permit_when};
 
 const ANN: &str = "user:corp/ann";
@@ -16,7 +16,7 @@ const STAFF: &str = "group:corp/staff";
 
 /// Returns two users: Ann, who is in the group `staff`, and Bob, who authenticated with MFA.
 fn users(node: &TestNode) -> [Caller<'_>; 2] {
-    let issuer = Issuer::register(node);
+    let issuer = TestIssuer::register(node);
     [issuer.user("ann", json!({"groups": ["staff"]})), issuer.user("bob", json!({"amr": ["mfa"]}))]
 }
 
@@ -31,7 +31,7 @@ fn explain_predicts_the_decision_for_random_policies() {
     let node = TestNode::start();
     let ([ann, bob], root) = (users(&node), node.root().namespace_with_key("default"));
     for_each_seed(6, &|random| {
-        for place in [Place::Cluster, Place::Namespace, on_key("k")] {
+        for place in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
             let subject = random.pick(&[ANN, BOB, STAFF]);
             let action = random.pick(&["encrypt", "use_keys", "sign"]);
             let text = match random.below(4) {
@@ -55,8 +55,9 @@ fn explain_names_its_reasons_and_hides_policies_that_the_auditor_cannot_read() {
     let node = TestNode::start();
     let ([ann, _], root) = (users(&node), node.root().namespace_with_key("default"));
     let auditor = root.create_token(&[Auditor]).unwrap();
-    let binding = root.bind(Place::Namespace, STAFF, User).unwrap().id;
-    root.put_policy(Place::Namespace, "mfa", &permit_when(BOB, "encrypt", "context.mfa")).unwrap();
+    let binding = root.bind(RequestTarget::Namespace, STAFF, User).unwrap().id;
+    root.put_policy(RequestTarget::Namespace, "mfa", &permit_when(BOB, "encrypt", "context.mfa"))
+        .unwrap();
     ann.encrypt("k").unwrap();
     for (call, decision, reason) in [
         // Without `groups`, the explanation uses the groups from Ann's last request.
@@ -71,7 +72,7 @@ fn explain_names_its_reasons_and_hides_policies_that_the_auditor_cannot_read() {
     }
     assert_eq!(explain(&auditor, json!({"principal": BOB})).missing_context, ["mfa"]);
 
-    for place in [Place::Cluster, Place::Namespace, on_key("k")] {
+    for place in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
         root.put_policy(place, "stop", &forbid(ANN, "encrypt")).unwrap();
     }
     let forbids = explain(&auditor, json!({"principal": ANN})).forbids;
@@ -88,8 +89,9 @@ fn who_can_lists_subjects_and_marks_those_that_depend_on_a_condition() {
     let node = TestNode::start();
     users(&node);
     let root = node.root().namespace_with_key("a");
-    root.bind(Place::Namespace, STAFF, User).unwrap();
-    root.put_policy(Place::Namespace, "mfa", &permit_when(BOB, "encrypt", "context.mfa")).unwrap();
+    root.bind(RequestTarget::Namespace, STAFF, User).unwrap();
+    root.put_policy(RequestTarget::Namespace, "mfa", &permit_when(BOB, "encrypt", "context.mfa"))
+        .unwrap();
     let check = |context: Value, expected: &[(&str, bool)]| {
         let asked = parse(json!({"action": "encrypt", "key": "k", "context": context}));
         let found =
@@ -102,7 +104,7 @@ fn who_can_lists_subjects_and_marks_those_that_depend_on_a_condition() {
     check(json!({"mfa": false}), &[(STAFF, false), (&root.principal, false)]);
     // Forbidding Bob makes the group's access conditional, because only the issuer knows whether
     // Bob is a member.
-    root.put_policy(Place::Namespace, "not-bob", &forbid(BOB, "use_keys")).unwrap();
+    root.put_policy(RequestTarget::Namespace, "not-bob", &forbid(BOB, "use_keys")).unwrap();
     check(Value::Null, &[(STAFF, true), (&root.principal, false)]);
 }
 
@@ -110,7 +112,7 @@ fn who_can_lists_subjects_and_marks_those_that_depend_on_a_condition() {
 fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
     let node = TestNode::start();
     let ([ann, bob], root) = (users(&node), node.root().namespace_with_key("default"));
-    root.bind(Place::Namespace, STAFF, User).unwrap();
+    root.bind(RequestTarget::Namespace, STAFF, User).unwrap();
     let [allowed, denied] = [&ann, &bob].map(|user| {
         let request = requests::Encrypt { name: key_name("k"), items: vec![encrypt_item(b"")] };
         user.send_audited(&request).1.unwrap()
@@ -125,8 +127,10 @@ fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
         (on_aad, None, 1),
     ] {
         let asked = parse(json!({"put": [{"id": "draft", "text": draft}]}));
-        let report =
-            root.send(&requests::TestPolicy { place: Place::Namespace, asked }).unwrap().value;
+        let report = root
+            .send(&requests::TestPolicy { place: RequestTarget::Namespace, asked })
+            .unwrap()
+            .value;
         let examples: Vec<_> = report.examples.iter().map(|it| (it.position, &*it.after)).collect();
         assert_eq!(
             (examples, report.undecidable),

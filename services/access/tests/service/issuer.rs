@@ -3,7 +3,7 @@
 use access_service::messages;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use crypto::key::{Key, Signed};
+use crypto::key::{Key, SigningInput};
 use gateway::requests;
 use model_types::{Algorithm, Encoding, Scheme};
 use serde_json::{Value, json};
@@ -13,12 +13,12 @@ use crate::support::parse;
 
 const URL: &str = "https://corp.test";
 
-pub(crate) struct Issuer<'n> {
+pub(crate) struct TestIssuer<'n> {
     node: &'n TestNode,
     key: Key,
 }
 
-impl<'n> Issuer<'n> {
+impl<'n> TestIssuer<'n> {
     /// Registers the issuer together with its public key, so the node fetches nothing.
     pub(crate) fn register(node: &'n TestNode) -> Self {
         let issuer = Self { node, key: Key::generate(Algorithm::Ed25519).unwrap() };
@@ -62,7 +62,7 @@ impl<'n> Issuer<'n> {
         let claims = merged(usual, claims);
         let header = json!({"alg": "EdDSA", "typ": "JWT", "kid": "1"});
         let input = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        let message = Signed::Message(input.as_bytes());
+        let message = SigningInput::Message(input.as_bytes());
         let signature = self.key.sign(Scheme::Ed25519, message, &[], Encoding::Raw).unwrap();
         format!("{input}.{}", URL_SAFE_NO_PAD.encode(signature))
     }

@@ -6,7 +6,7 @@ use model_types::Span;
 use serde_json::{Value, json};
 use service_fixture::{Options, Outcome, TestNode, name};
 
-use crate::issuer::Issuer;
+use crate::issuer::TestIssuer;
 use crate::support::parse;
 
 /// Runs `issuer check` on the JWT, and asserts that a real request with the JWT gets the same
@@ -32,7 +32,7 @@ fn assert_rejected(node: &TestNode, jwt: &str, expected: &str) {
 #[test]
 fn a_check_names_the_cause_of_a_rejection() {
     let node = TestNode::start();
-    let issuer = Issuer::register(&node);
+    let issuer = TestIssuer::register(&node);
     let now = node.now().0 / 1_000;
     for (claims, expected) in [
         (
@@ -66,7 +66,7 @@ fn a_check_names_the_cause_of_a_rejection() {
 #[test]
 fn a_long_lived_jwt_ends_at_the_maximum_age() {
     let node = TestNode::start();
-    let jwt = Issuer::register(&node).jwt("ann", json!({"exp": node.now().0 / 1_000 + 86_400}));
+    let jwt = TestIssuer::register(&node).jwt("ann", json!({"exp": node.now().0 / 1_000 + 86_400}));
     assert!(check(&node, &jwt).accepted);
     node.advance(Span(3_631_000));
     assert_rejected(&node, &jwt, "max_age");
@@ -75,7 +75,7 @@ fn a_long_lived_jwt_ends_at_the_maximum_age() {
 #[test]
 fn groups_can_be_required_and_filtered() {
     let node = TestNode::start();
-    let issuer = Issuer::register(&node);
+    let issuer = TestIssuer::register(&node);
     let groups: Vec<_> =
         (0..200).map(|number| format!("{number:036}")).chain(["kms-a".into()]).collect();
     let (none, many) = (issuer.jwt("ann", json!({})), issuer.jwt("ann", json!({"groups": groups})));
@@ -94,7 +94,7 @@ fn groups_can_be_required_and_filtered() {
 #[test]
 fn a_new_issuer_requires_verified_addresses_unless_it_opts_out() {
     let node = TestNode::start();
-    let issuer = Issuer::register(&node);
+    let issuer = TestIssuer::register(&node);
     let put = |options: Value| {
         issuer.put(&json!({"subject": {"claim": "email"}, "options": options})).unwrap()
     };
@@ -114,7 +114,7 @@ fn a_new_issuer_requires_verified_addresses_unless_it_opts_out() {
 #[test]
 fn keys_for_other_purposes_are_skipped_with_a_warning() {
     let node = TestNode::start();
-    let issuer = Issuer::register(&node);
+    let issuer = TestIssuer::register(&node);
     let (mut encryption, mut spiffe, mut private) = (issuer.jwk(), issuer.jwk(), issuer.jwk());
     (encryption["use"], spiffe["use"], private["d"]) =
         ("enc".into(), "jwt-svid".into(), "AA".into());
@@ -130,7 +130,7 @@ fn keys_for_other_purposes_are_skipped_with_a_warning() {
 #[test]
 fn settings_that_cannot_match_cause_a_warning() {
     let node = TestNode::start();
-    let issuer = Issuer::register(&node);
+    let issuer = TestIssuer::register(&node);
     for (changes, count) in [
         (json!({"groups": {"claim": "$.realm_access.roles"}}), 1),
         (json!({"groups": {"claim": "realm_access/roles"}}), 1),
@@ -148,7 +148,7 @@ fn settings_that_cannot_match_cause_a_warning() {
 #[test]
 fn an_issuer_of_format_4_keeps_working_and_gets_a_warning() {
     let node = TestNode::start_with(Options { format: 4, ..Options::default() });
-    let (issuer, by_email) = (Issuer::register(&node), json!({"subject": {"claim": "email"}}));
+    let (issuer, by_email) = (TestIssuer::register(&node), json!({"subject": {"claim": "email"}}));
     let before = issuer.put(&by_email).unwrap();
     assert!(before.warnings[0].contains("has not verified"));
     issuer

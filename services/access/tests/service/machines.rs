@@ -1,9 +1,9 @@
 //! Machines, their secrets, and the sessions that a login creates.
 
-use gateway::{Shown, requests};
+use gateway::{LoginRequest, requests};
 use model_types::Span;
 use model_types::TokenRole::User;
-use pipeline::{Error, Place};
+use pipeline::{Error, RequestTarget};
 use serde_json::json;
 use service_fixture::{Caller, Outcome, TestNode, name};
 
@@ -22,7 +22,7 @@ fn log_in_with<'n>(
     ttl: Option<Span>,
 ) -> Result<Caller<'n>, Error> {
     let (text, of) = (secret.to_owned().into(), machine.map(String::from));
-    let shown = Shown { method: values::LoginMethod::Machine, text, of, ttl };
+    let shown = LoginRequest { method: values::LoginMethod::Machine, text, of, ttl };
     let (session, token) = caller.send(&requests::Login { shown, recipient: None })?.value;
     Ok(caller.with_bearer(&text_of(&token), &session.principal))
 }
@@ -39,7 +39,7 @@ fn a_session_has_the_roles_of_its_machine_until_it_logs_out() {
     let session = log_in_with(&root, &secret, Some("m"), None).unwrap();
     assert_eq!(session.show_self().unwrap().principal, machine.principal);
     session.encrypt("k").assert_code("forbidden");
-    root.bind(Place::Namespace, &machine.principal, User).unwrap();
+    root.bind(RequestTarget::Namespace, &machine.principal, User).unwrap();
     session.encrypt("k").unwrap();
 
     session.send(&requests::Logout {}).unwrap();

@@ -2,10 +2,11 @@
 
 mod bindings;
 mod escalation;
-mod analysis;
+mod explain;
 mod issuer;
 mod issuer_checks;
+mod machines;
 mod namespaces;
 mod policies;
 mod support;
-mod credentials;
+mod tokens;

@@ -4,12 +4,12 @@ use access_service::messages;
 use gateway::{ClusterSettingsPatch, DecryptItem, KeyFilter, requests};
 use model_types::TokenRole::{self, Admin, Auditor, Officer, User};
 use model_types::{Span, State};
-use pipeline::{Error, Place};
+use pipeline::{Error, RequestTarget};
 use serde_json::{Value, json};
 use service_fixture::{
     Caller, Outcome, PLAINTEXT, TestNode, first_page, key_name, new_key, plaintext_of, single,
 };
-use trust::Loosening;
+use trust::SafeguardOverride;
 use values::NamespaceState;
 
 use crate::support::{AccessRequests, forbid, parse};
@@ -67,12 +67,12 @@ fn concurrent_requests_fill_each_quota_exactly() {
                 Box::new(move || root.revoke_machine(&name))
             }
             "policies" => {
-                root.put_policy(Place::Namespace, &name, &rule)?;
-                Box::new(move || root.delete_policy(Place::Namespace, &name))
+                root.put_policy(RequestTarget::Namespace, &name, &rule)?;
+                Box::new(move || root.delete_policy(RequestTarget::Namespace, &name))
             }
             _ => {
-                let binding = root.bind(Place::Namespace, &subjects[number], User)?;
-                Box::new(move || root.unbind(Place::Namespace, &binding))
+                let binding = root.bind(RequestTarget::Namespace, &subjects[number], User)?;
+                Box::new(move || root.unbind(RequestTarget::Namespace, &binding))
             }
         }))
     };
@@ -106,7 +106,7 @@ fn concurrent_requests_fill_each_quota_exactly() {
     let full = json!({"keys": 3, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
     assert_eq!((json!(shown.counts), json!(shown.quotas)), (full, quotas));
     // Replacing a policy succeeds even though the policy quota is full.
-    root.put_policy(Place::Namespace, "n6", &forbid(&subjects[0], "decrypt")).unwrap();
+    root.put_policy(RequestTarget::Namespace, "n6", &forbid(&subjects[0], "decrypt")).unwrap();
 
     update(root, json!({"quotas": {"keys": null, "tokens": null}})).unwrap();
     create("keys", 7).assert_code("ok");
@@ -171,7 +171,7 @@ fn only_an_empty_namespace_can_be_deleted_and_its_name_stays_reserved() {
     let node = TestNode::start();
     let mut patch = ClusterSettingsPatch::default();
     patch.settings.min_destruction_after = Some(Span(0));
-    patch.consent = Some(node.consent(Loosening::MinDestructionAfter(Span(0))));
+    patch.consent = Some(node.consent(SafeguardOverride::MinDestructionAfter(Span(0))));
     node.update_settings(patch);
     let root = node.root().namespace_with_key("a");
     let delete = || root.send(&requests::DeleteNamespace {});
@@ -180,7 +180,7 @@ fn only_an_empty_namespace_can_be_deleted_and_its_name_stays_reserved() {
     root.send(&requests::ScheduleKeyDestruction { name: key_name("k"), after: None, force: false })
         .unwrap();
     node.advance(Span(1));
-    assert_eq!(root.show_key("k").unwrap().key.state.word(), State::Destroyed);
+    assert_eq!(root.show_key("k").unwrap().key.state.kind(), State::Destroyed);
     let token = root.create_token(&TENANT).unwrap();
     delete().assert_code("wrong_state");
     root.revoke_token(&token).unwrap();
@@ -191,7 +191,7 @@ fn only_an_empty_namespace_can_be_deleted_and_its_name_stays_reserved() {
     // A remaining role binding does not prevent deleting the namespace, and has no effect
     // afterwards.
     let auditor = root.create_namespace("b").create_token(&[]).unwrap().in_namespace("a");
-    root.bind(Place::Namespace, &auditor.principal, Auditor).unwrap();
+    root.bind(RequestTarget::Namespace, &auditor.principal, Auditor).unwrap();
     auditor.send(&requests::ShowNamespace {}).unwrap();
     delete().unwrap();
     for (caller, expected) in [(&root, "not_found"), (&auditor, "forbidden")] {

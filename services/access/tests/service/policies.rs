@@ -1,16 +1,16 @@
 //! Policies: what their conditions see, how they combine, and how they are validated and stored.
 
 use gateway::{DecryptItem, ExportItem, NewKey, ReencryptItem, requests};
-use model::{Edit, KeyPatch, LifePatch};
+use model::{Edit, KeyPatch, LifecyclePatch};
 use model_types::TokenRole::{Officer, User};
 use model_types::{Algorithm, Export, Label, Purpose, Span};
-use pipeline::{Error, Place};
+use pipeline::{Error, RequestTarget};
 use serde_json::json;
 use service_fixture::{
     Caller, Options, Outcome, TestNode, encrypt_item, key_name, name, new_key, single,
 };
 
-use crate::issuer::Issuer;
+use crate::issuer::TestIssuer;
 use crate::support::{AccessRequests, forbid, on_key, permit, permit_when};
 
 /// Creates the key `k`, and returns the root caller and a token without roles.
@@ -24,7 +24,7 @@ fn setup(node: &TestNode) -> (Caller<'_>, Caller<'_>) {
 /// holds.
 fn permit_only_when(root: &Caller<'_>, caller: &Caller<'_>, action: &str, condition: &str) {
     let text = permit_when(&caller.principal, action, condition);
-    root.put_policy(Place::Namespace, "only", &text).unwrap();
+    root.put_policy(RequestTarget::Namespace, "only", &text).unwrap();
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn a_condition_on_a_label_follows_each_change_of_the_key() {
         root.send(&requests::UpdateKey {
             name: key_name("k"),
             patch,
-            life: LifePatch::default(),
+            life: LifecyclePatch::default(),
             accept_exposure: None,
         })
         .unwrap();
@@ -73,7 +73,7 @@ fn a_condition_on_associated_data_is_evaluated_for_each_item_of_a_batch() {
 #[test]
 fn conditions_see_the_source_and_the_authentication_method() {
     let node = TestNode::start();
-    let (issuer, root) = (Issuer::register(&node), node.root().namespace_with_key("default"));
+    let (issuer, root) = (TestIssuer::register(&node), node.root().namespace_with_key("default"));
     let ann = issuer.user("ann", json!({}));
     let with_mfa = issuer.user("ann", json!({"amr": ["mfa"]}));
     let remote = ann.with_source("192.0.2.9");
@@ -129,7 +129,7 @@ fn a_forbid_can_restrict_the_kinds_of_new_keys() {
         context.algorithm like "aes-256-*" && context.purpose == "encrypt_decrypt"
             && context.export != "plaintext"
     };"#;
-    node.root().put_policy(Place::Namespace, "kinds", rule).unwrap();
+    node.root().put_policy(RequestTarget::Namespace, "kinds", rule).unwrap();
     for (algorithm, purpose, export, expected) in [
         (Algorithm::Aes128Gcm, Purpose::EncryptDecrypt, Export::None, "forbidden"),
         (Algorithm::Aes256Gcm, Purpose::Derive, Export::None, "forbidden"),
@@ -180,7 +180,7 @@ fn reencryption_needs_a_permission_on_each_of_its_keys() {
 fn every_form_of_export_needs_a_policy_because_no_role_includes_it() {
     let node = TestNode::start();
     let root = node.root().namespace_with_key("default");
-    let ann = Issuer::register(&node).user("ann", json!({}));
+    let ann = TestIssuer::register(&node).user("ann", json!({}));
     root.create_key(NewKey::plain(key_name("w"), Algorithm::Aes256Kwp, Purpose::Wrap)).unwrap();
     // Returns the result codes of a plaintext export, an export wrapped under the key `w`, and a
     // key backup.
@@ -211,7 +211,7 @@ fn a_policy_only_key_ignores_roles_and_wider_permits_but_not_wider_forbids() {
     let node = TestNode::start();
     let (root, caller) = setup(&node);
     let set_policy_only = |caller: &Caller<'_>, value| {
-        let life = LifePatch { policy_only: Edit::Set(value), ..LifePatch::default() };
+        let life = LifecyclePatch { policy_only: Edit::Set(value), ..LifecyclePatch::default() };
         caller.send(&requests::UpdateKey {
             name: key_name("k"),
             patch: KeyPatch::default(),
@@ -232,7 +232,8 @@ fn a_policy_only_key_ignores_roles_and_wider_permits_but_not_wider_forbids() {
     let both = permit(&caller.principal, "encrypt") + &permit(&caller.principal, "update_key");
     root.put_policy(on_key("k"), "p", &both).unwrap();
     caller.encrypt("k").unwrap();
-    root.put_policy(Place::Cluster, "stop", &forbid(&caller.principal, "use_keys")).unwrap();
+    root.put_policy(RequestTarget::Cluster, "stop", &forbid(&caller.principal, "use_keys"))
+        .unwrap();
     caller.encrypt("k").assert_code("forbidden");
     set_policy_only(&caller, false).unwrap();
     root.encrypt("k").unwrap();
@@ -252,13 +253,13 @@ fn an_invalid_policy_is_rejected_with_the_offset_of_the_mistake() {
         (format!("{head}; {};", head.replace("encrypt", "encrpt")), r#"Action::"encrpt""#),
         (format!("{head} whenever {{ true }};"), "whenever"),
     ] {
-        let result = root.put_policy(Place::Namespace, "bad", &text);
+        let result = root.put_policy(RequestTarget::Namespace, "bad", &text);
         let Err(Error::InvalidPolicy(errors)) = result else { panic!("{text}: {result:?}") };
         let start = text.find(mistake).unwrap();
         let range = start..=start + mistake.len();
         assert!(errors.iter().any(|(at, _)| range.contains(&(*at as usize))), "{text}: {errors:?}");
     }
-    root.send(&requests::ShowPolicy { place: Place::Namespace, id: name("bad") })
+    root.send(&requests::ShowPolicy { place: RequestTarget::Namespace, id: name("bad") })
         .assert_code("not_found");
     root.put_policy(on_key("absent"), "p", &format!("{head};")).assert_code("not_found");
 }
@@ -274,7 +275,7 @@ fn a_policy_that_fails_to_evaluate_denies() {
     caller.encrypt("k").assert_code("forbidden");
     user.encrypt("k").unwrap();
     let text = permit_when(&user.principal, "encrypt", overflow).replace("permit", "forbid");
-    root.put_policy(Place::Namespace, "overflows", &text).unwrap();
+    root.put_policy(RequestTarget::Namespace, "overflows", &text).unwrap();
     user.encrypt("k").assert_code("forbidden");
     assert_eq!(root.audit_entries().pop().unwrap().policies, ["overflows"]);
 }
@@ -284,7 +285,7 @@ fn policy_writes_honour_revisions_idempotency_keys_and_dry_runs() {
     let node = TestNode::start();
     let (root, caller) = setup(&node);
     let [old, new] = ["sign", "verify"].map(|action| forbid(&caller.principal, action));
-    for place in [Place::Cluster, Place::Namespace, on_key("k")] {
+    for place in [RequestTarget::Cluster, RequestTarget::Namespace, on_key("k")] {
         let put = |caller: Caller<'_>, text| caller.put_policy(place.clone(), "p", text);
         let once = |text| put(root.with_idempotency_key(&format!("{place:?}"), text), text);
         let first = once(&old).unwrap();
@@ -310,7 +311,7 @@ fn policy_writes_honour_revisions_idempotency_keys_and_dry_runs() {
 #[test]
 fn names_that_match_nothing_cause_a_warning_at_put_and_at_show() {
     let node = TestNode::start();
-    let ((root, caller), _issuer) = (setup(&node), Issuer::register(&node));
+    let ((root, caller), _issuer) = (setup(&node), TestIssuer::register(&node));
     let head = |principal: &str| {
         format!("forbid(principal {principal}, action in Action::\"any_sign\", resource);")
     };
@@ -340,15 +341,19 @@ fn names_that_match_nothing_cause_a_warning_at_put_and_at_show() {
         (forbid(&caller.principal, "any_sign"), None),
         (permit("group:corp/ops", "sign"), None),
     ] {
-        let warnings = root.put_policy(Place::Namespace, "p", &text).unwrap().warnings;
+        let warnings = root.put_policy(RequestTarget::Namespace, "p", &text).unwrap().warnings;
         assert_eq!(warnings.len(), expected.iter().len(), "{text}: {warnings:?}");
         assert!(expected.is_none_or(|it| warnings[0].message.contains(it)), "{text}: {warnings:?}");
-        let shown = root.send(&requests::ShowPolicy { place: Place::Namespace, id: name("p") });
+        let shown =
+            root.send(&requests::ShowPolicy { place: RequestTarget::Namespace, id: name("p") });
         assert_eq!(shown.unwrap().value.warnings, warnings);
     }
     for (namespace, count) in [("default", 0), ("shop", 1)] {
         let text = when(&format!(r#"resource in Namespace::"{namespace}""#));
-        assert_eq!(root.put_policy(Place::Cluster, "p", &text).unwrap().warnings.len(), count);
+        assert_eq!(
+            root.put_policy(RequestTarget::Cluster, "p", &text).unwrap().warnings.len(),
+            count
+        );
     }
 }
 
@@ -356,7 +361,8 @@ fn names_that_match_nothing_cause_a_warning_at_put_and_at_show() {
 fn an_effect_group_is_rejected_while_an_older_node_could_lead() {
     let node = TestNode::start_with(Options { format: 4, ..Options::default() });
     let (root, caller) = setup(&node);
-    let put = |action| root.put_policy(Place::Namespace, "p", &forbid(&caller.principal, action));
+    let put =
+        |action| root.put_policy(RequestTarget::Namespace, "p", &forbid(&caller.principal, action));
     put("any_destroy").assert_code("wrong_state");
     put("schedule_key_destruction").unwrap();
 }
@@ -364,7 +370,7 @@ fn an_effect_group_is_rejected_while_an_older_node_could_lead() {
 #[test]
 fn warnings_follow_the_settings_of_the_issuer() {
     let node = TestNode::start();
-    let (issuer, root) = (Issuer::register(&node), node.root());
+    let (issuer, root) = (TestIssuer::register(&node), node.root());
     let text = forbid("group:corp/ops", "any_sign").replace(';', "unless { context.mfa };");
     for (settings, expected) in [
         (json!({"options": {"require_groups": true}}), None),
@@ -374,7 +380,7 @@ fn warnings_follow_the_settings_of_the_issuer() {
         (json!({"groups": {"patterns": {"ops-*": "ops"}}}), None),
     ] {
         issuer.put(&settings).unwrap();
-        let warnings = root.put_policy(Place::Namespace, "p", &text).unwrap().warnings;
+        let warnings = root.put_policy(RequestTarget::Namespace, "p", &text).unwrap().warnings;
         assert_eq!(warnings.len(), expected.iter().len(), "{settings}: {warnings:?}");
         assert!(expected.is_none_or(|it| warnings[0].message.contains(it)), "{warnings:?}");
     }

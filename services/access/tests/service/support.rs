@@ -3,7 +3,7 @@
 use access_service::messages;
 use gateway::requests;
 use model_types::{BindingId, Export, TokenId, TokenRole};
-use pipeline::{Error, Place};
+use pipeline::{Error, RequestTarget};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use service_fixture::{Caller, key_name, name, new_key};
@@ -19,12 +19,12 @@ pub(crate) trait AccessRequests: Sized {
     fn show_self(&self) -> Result<messages::Caller, Error>;
     fn bind(
         &self,
-        place: Place,
+        place: RequestTarget,
         subject: &str,
         role: TokenRole,
     ) -> Result<messages::Binding, Error>;
-    fn unbind(&self, place: Place, binding: &messages::Binding) -> Result<(), Error>;
-    fn delete_policy(&self, place: Place, id: &str) -> Result<(), Error>;
+    fn unbind(&self, place: RequestTarget, binding: &messages::Binding) -> Result<(), Error>;
+    fn delete_policy(&self, place: RequestTarget, id: &str) -> Result<(), Error>;
     fn create_machine(&self, machine: &str) -> Result<messages::Machine, Error>;
     fn revoke_machine(&self, machine: &str) -> Result<(), Error>;
     /// Returns the id and the text of the secret.
@@ -48,7 +48,7 @@ impl AccessRequests for Caller<'_> {
     fn cluster_token(&self, roles: &[TokenRole]) -> Self {
         let holder = self.in_namespace("default").create_token(&[]).unwrap();
         for role in roles {
-            self.bind(Place::Cluster, &holder.principal, *role).unwrap();
+            self.bind(RequestTarget::Cluster, &holder.principal, *role).unwrap();
         }
         holder
     }
@@ -63,7 +63,7 @@ impl AccessRequests for Caller<'_> {
 
     fn bind(
         &self,
-        place: Place,
+        place: RequestTarget,
         subject: &str,
         role: TokenRole,
     ) -> Result<messages::Binding, Error> {
@@ -71,12 +71,12 @@ impl AccessRequests for Caller<'_> {
         self.send(&requests::CreateBinding { place, new }).map(|created| created.value)
     }
 
-    fn unbind(&self, place: Place, binding: &messages::Binding) -> Result<(), Error> {
+    fn unbind(&self, place: RequestTarget, binding: &messages::Binding) -> Result<(), Error> {
         let id = BindingId::parse(&binding.id).unwrap();
         self.send(&requests::DeleteBinding { place, id }).map(drop)
     }
 
-    fn delete_policy(&self, place: Place, id: &str) -> Result<(), Error> {
+    fn delete_policy(&self, place: RequestTarget, id: &str) -> Result<(), Error> {
         self.send(&requests::DeletePolicy { place, id: name(id) }).map(drop)
     }
 
@@ -106,8 +106,10 @@ pub(crate) fn parse<T: DeserializeOwned>(body: Value) -> T {
     serde_json::from_value(body).unwrap()
 }
 
-pub(crate) fn text_of(secret: &gateway::Secret) -> String {
-    let gateway::Secret::Plain(secret) = secret else { panic!("the request named no recipient") };
+pub(crate) fn text_of(secret: &gateway::SecretOutput) -> String {
+    let gateway::SecretOutput::Plain(secret) = secret else {
+        panic!("the request named no recipient")
+    };
     String::from_utf8(secret.expose(<[u8]>::to_vec)).unwrap()
 }
 
@@ -115,8 +117,8 @@ pub(crate) fn token_id(holder: &Caller<'_>) -> TokenId {
     TokenId::parse(holder.id()).unwrap()
 }
 
-pub(crate) fn on_key(key: &str) -> Place {
-    Place::Key(key_name(key))
+pub(crate) fn on_key(key: &str) -> RequestTarget {
+    RequestTarget::Key(key_name(key))
 }
 
 pub(crate) fn permit(subject: &str, action: &str) -> String {

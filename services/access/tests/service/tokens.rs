@@ -4,7 +4,7 @@ use gateway::requests;
 use model_types::TokenRole::{Admin, Officer, Operator, User};
 use model_types::limits::TOKEN_NAME_MAX;
 use model_types::{Span, Time};
-use pipeline::{Error, Page, Place};
+use pipeline::{Error, Page, RequestTarget};
 use serde_json::json;
 use service_fixture::{Caller, Outcome, TestNode, first_page, for_each_seed};
 
@@ -97,17 +97,18 @@ fn a_child_is_limited_by_its_parent_and_revoked_with_it() {
     let node = TestNode::start();
     let root = node.root().namespace_with_key("a");
     let parent = root.create_token(&[]).unwrap();
-    let binding = root.bind(Place::Namespace, &parent.principal, User).unwrap();
+    let binding = root.bind(RequestTarget::Namespace, &parent.principal, User).unwrap();
     let child = parent.create_child(&[User]).unwrap();
     child.encrypt("k").unwrap();
     parent.create_child(&[]).unwrap().encrypt("k").assert_code("forbidden");
     parent.create_child(&[Officer]).assert_code("forbidden");
 
-    root.put_policy(Place::Namespace, "stop", &forbid(&parent.principal, "encrypt")).unwrap();
+    root.put_policy(RequestTarget::Namespace, "stop", &forbid(&parent.principal, "encrypt"))
+        .unwrap();
     child.encrypt("k").assert_code("forbidden");
-    root.delete_policy(Place::Namespace, "stop").unwrap();
+    root.delete_policy(RequestTarget::Namespace, "stop").unwrap();
     child.encrypt("k").unwrap();
-    root.unbind(Place::Namespace, &binding).unwrap();
+    root.unbind(RequestTarget::Namespace, &binding).unwrap();
     child.encrypt("k").assert_code("forbidden");
 
     child.show_self().unwrap();

@@ -4,7 +4,7 @@ use golden::{Codec, Decoded, Suite};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{LEDGER_PREFIX, Message, Reply};
+use super::{AUDIT_MESSAGE_PREFIX, AuditPeerRequest, AuditPeerResponse};
 
 struct Postcard;
 
@@ -21,8 +21,8 @@ impl Codec for Postcard {
 #[test]
 fn audit_log_messages_match_the_golden_file() {
     let mut suite = Suite::<Postcard>::default();
-    suite.bytes("prefix", &[LEDGER_PREFIX]);
-    suite.message::<Message>("request");
-    suite.message::<Reply>("response");
+    suite.bytes("prefix", &[AUDIT_MESSAGE_PREFIX]);
+    suite.message::<AuditPeerRequest>("request");
+    suite.message::<AuditPeerResponse>("response");
     suite.check(env!("CARGO_MANIFEST_DIR"), "messages.txt");
 }

@@ -26,7 +26,7 @@ pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
         && (filter.keys.is_empty() || leaf.keys.iter().any(is_wanted))
 }
 
-pub(super) fn patched(
+pub(super) fn apply_patch(
     old: SinkFilter,
     patch: &Patch<messages::SinkFilter>,
 ) -> Result<SinkFilter, Error> {
@@ -36,21 +36,21 @@ pub(super) fn patched(
         Patch::Set(patch) => patch,
     };
     let filter = SinkFilter {
-        keys: words("key", old.keys, &patch.key)?,
+        keys: patch_list("key", old.keys, &patch.key)?,
         principals: principals(old.principals, &patch.principal)?,
-        actions: words("action", old.actions, &patch.action)?,
-        outcomes: words("outcome", old.outcomes, &patch.outcome)?,
+        actions: patch_list("action", old.actions, &patch.action)?,
+        outcomes: patch_list("outcome", old.outcomes, &patch.outcome)?,
     };
-    if filter.outcomes.iter().any(|word| !Outcome::WORDS.contains(&word.as_str())) {
+    if filter.outcomes.iter().any(|word| !Outcome::NAMES.contains(&word.as_str())) {
         return Err(Error::invalid_field(
             "filter.outcome",
-            format!("`filter.outcome`: expected some of {}", Outcome::WORDS.join(", ")),
+            format!("`filter.outcome`: expected some of {}", Outcome::NAMES.join(", ")),
         ));
     }
     Ok(filter)
 }
 
-fn words(field: &str, old: Vec<String>, patch: &Patch<String>) -> Result<Vec<String>, Error> {
+fn patch_list(field: &str, old: Vec<String>, patch: &Patch<String>) -> Result<Vec<String>, Error> {
     let Patch::Set(text) = patch else { return Ok(if patch.is_keep() { old } else { Vec::new() }) };
     let words: Vec<String> = text.split(',').map(|word| word.trim().into()).collect();
     let is_word =
@@ -68,7 +68,7 @@ fn words(field: &str, old: Vec<String>, patch: &Patch<String>) -> Result<Vec<Str
 }
 
 fn principals(old: Vec<String>, patch: &Patch<String>) -> Result<Vec<String>, Error> {
-    let Patch::Set(text) = patch else { return words("principal", old, patch) };
+    let Patch::Set(text) = patch else { return patch_list("principal", old, patch) };
     let all = join_principals(text.split(','));
     if text.len() > SINK_TEXT_MAX || all.iter().any(|it| it.is_empty() || !is_plain_line(it)) {
         return Err(Error::invalid_field(
@@ -105,7 +105,7 @@ pub(super) fn join_principals<'a>(pieces: impl Iterator<Item = &'a str>) -> Vec<
     all.iter().map(|principal| principal.trim_end().to_owned()).collect()
 }
 
-pub(super) fn shown(filter: &SinkFilter) -> Option<messages::SinkFilter> {
+pub(super) fn render(filter: &SinkFilter) -> Option<messages::SinkFilter> {
     let text = |words: &[String]| (!words.is_empty()).then(|| words.join(",")).into();
     (*filter != SinkFilter::default()).then(|| messages::SinkFilter {
         key: text(&filter.keys),
@@ -134,7 +134,10 @@ mod tests {
             ..SinkFilter::default()
         };
         let selects = |name: &str| {
-            passes(&filter, &Leaf { who: merkle_log::Who::Named(name.into()), ..Leaf::default() })
+            passes(
+                &filter,
+                &Leaf { who: merkle_log::AuditActor::Named(name.into()), ..Leaf::default() },
+            )
         };
         assert_eq!(wanted.map(selects), [true; 4]);
         assert!(selects(&format!("token:{id}")) && selects(&format!("machine:{id}")));

@@ -3,90 +3,92 @@
 use model::{DeleteSink, PutSink, Reject, Sink, SinkFilter, view};
 use model_types::Revision;
 use pipeline::{
-    ChangeCluster, Changed, EntityKind, Error, Invocation, Page, Permit, ReadSinks, Seen, Sight,
+    AuthorizationContext, ChangeCluster, ChangeResponse, EntityKind, Error, Page, Permit,
+    ReadResponse, ReadSinks, RequestContext,
 };
 use transport::BoxFuture;
 use values::SinkKind;
 
 use super::{filter, options};
 use crate::messages::{self, CreateSink, SinkOptionsPatch, SinkTransport, UpdateSink};
-use crate::peer_protocol::Outside;
-use crate::service::{Ledger, lock};
+use crate::peer_protocol::DeliveryTarget;
+use crate::service::{AuditService, lock};
 
 const ID_MAX: usize = 63;
 
-type Putting<'a> = BoxFuture<'a, Result<Changed<messages::Sink>, Error>>;
+type PutSinkFuture<'a> = BoxFuture<'a, Result<ChangeResponse<messages::Sink>, Error>>;
 
-impl Ledger {
+impl AuditService {
     pub async fn create_sink(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         new: &CreateSink,
         transport: &SinkTransport,
-    ) -> Result<Changed<messages::Sink>, Error> {
-        let permit = self.requests.authorize::<ChangeCluster>(invocation).await?;
+    ) -> Result<ChangeResponse<messages::Sink>, Error> {
+        let permit = self.requests.authorize::<ChangeCluster>(request).await?;
         self.log()?;
         let put = PutSink {
             id: match &new.id {
                 Some(id) => checked_id(id)?,
-                None => hex::encode(self.local.seams().id()?),
+                None => hex::encode(self.local.environment().random_id()?),
             },
             replaces: None,
-            destination: options::patched(new.kind, None, &new.options, transport)?,
-            filter: filter::patched(SinkFilter::default(), &new.filter)?,
+            destination: options::apply_patch(new.kind, None, &new.options, transport)?,
+            filter: filter::apply_patch(SinkFilter::default(), &new.filter)?,
             secret: None,
             key: None,
             position: new.position,
         };
-        self.put_sink(invocation, permit, put, (new.kind, &new.options), None).await
+        self.put_sink(request, permit, put, (new.kind, &new.options), None).await
     }
 
     pub async fn update_sink(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         id: &str,
         patch: &UpdateSink,
         transport: &SinkTransport,
-    ) -> Result<Changed<messages::Sink>, Error> {
-        let (permit, Seen { value: old, .. }) =
-            self.requests.decide(invocation, |view| find(view, id)).await?;
-        let (kind, _) = options::shown(old.destination.clone());
+    ) -> Result<ChangeResponse<messages::Sink>, Error> {
+        let (permit, ReadResponse { value: old, .. }) =
+            self.requests.decide(request, |view| find(view, id)).await?;
+        let (kind, _) = options::render(old.destination.clone());
         let put = PutSink {
             id: old.id.clone(),
             replaces: Some(old.revision),
-            destination: options::patched(kind, Some(&old), &patch.options, transport)?,
-            filter: filter::patched(old.filter.clone(), &patch.filter)?,
+            destination: options::apply_patch(kind, Some(&old), &patch.options, transport)?,
+            filter: filter::apply_patch(old.filter.clone(), &patch.filter)?,
             secret: old.secret.clone(),
             key: None,
             position: patch.position,
         };
-        self.put_sink(invocation, permit, put, (kind, &patch.options), Some(&old)).await
+        self.put_sink(request, permit, put, (kind, &patch.options), Some(&old)).await
     }
 
     fn put_sink<'a>(
         &'a self,
-        invocation: &'a mut Invocation,
+        request: &'a mut RequestContext,
         permit: Permit<ChangeCluster>,
         mut put: PutSink,
         (kind, given): (SinkKind, &'a SinkOptionsPatch),
         old: Option<&'a Sink>,
-    ) -> Putting<'a> {
+    ) -> PutSinkFuture<'a> {
         Box::pin(async move {
             let secret = self.patch_secrets(kind, old, &put.destination, given).await?;
             put.secret.take_if(|_| !secret.is_keep());
             let has_secret = put.secret.is_some() || secret.value().is_some();
-            options::outlet(&self.options, &put.destination, has_secret, Revision::default())
+            options::build_client(&self.options, &put.destination, has_secret, Revision::default())
                 .map_err(|why| options::invalid(options::names(kind)[0], why))?;
             if let Some(secret) = secret.value() {
-                (put.secret, put.key) = Some(self.seal_secret(&put.id, secret).await?).unzip();
+                (put.secret, put.key) =
+                    Some(self.encrypt_sink_secret(&put.id, secret).await?).unzip();
             }
-            match self.requests.propose(invocation, permit, put).await? {
-                Err(Reject::StaleEpoch { .. }) => Err(invocation.retry_or(Error::WrongState(
+            match self.requests.propose(request, permit, put).await? {
+                Err(Reject::StaleEpoch { .. }) => Err(request.retry_or(Error::WrongState(
                     "the KEK changed at the same time, try again".into(),
                 ))),
                 // Report no delivery failure, because the new configuration has not been tried yet.
                 done => {
-                    Ok(done?.map(|sink| messages::Sink { failure: None, ..self.shown_sink(sink) }))
+                    Ok(done?.map(|sink| messages::Sink { failure: None, ..self.render_sink(sink) }))
                 }
             }
         })
@@ -94,51 +96,51 @@ impl Ledger {
 
     pub async fn delete_sink(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         id: &str,
-    ) -> Result<Changed<()>, Error> {
-        let permit = self.requests.authorize::<ChangeCluster>(invocation).await?;
+    ) -> Result<ChangeResponse<()>, Error> {
+        let permit = self.requests.authorize::<ChangeCluster>(request).await?;
         self.log()?;
         let id = checked_id(id).map_err(|_| no_such_sink())?;
-        self.requests.commit(invocation, permit, DeleteSink { id }).await
+        self.requests.commit(request, permit, DeleteSink { id }).await
     }
 
-    pub async fn sink(
+    pub async fn show_sink(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         id: &str,
-    ) -> Result<Seen<messages::Sink>, Error> {
-        let Seen { value, index } =
-            self.requests.read::<ReadSinks, _>(invocation, |view| find(view, id)).await?;
-        Ok(Seen { value: self.shown_sink(value), index })
+    ) -> Result<ReadResponse<messages::Sink>, Error> {
+        let ReadResponse { value, index } =
+            self.requests.read::<ReadSinks, _>(request, |view| find(view, id)).await?;
+        Ok(ReadResponse { value: self.render_sink(value), index })
     }
 
-    pub async fn sinks(
+    pub async fn list_sinks(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         page: &Page,
-    ) -> Result<Seen<(Vec<messages::Sink>, Option<String>)>, Error> {
-        let Seen { value, index } =
-            self.requests.read::<ReadSinks, _>(invocation, |view| Ok(view::sinks(view)?)).await?;
+    ) -> Result<ReadResponse<(Vec<messages::Sink>, Option<String>)>, Error> {
+        let ReadResponse { value, index } =
+            self.requests.read::<ReadSinks, _>(request, |view| Ok(view::sinks(view)?)).await?;
         self.log()?;
         let mut rest = value.into_iter().filter(|sink| Some(&sink.id) > page.after.as_ref());
         let sinks: Vec<_> =
-            rest.by_ref().take(page.size).map(|sink| self.shown_sink(sink)).collect();
+            rest.by_ref().take(page.size).map(|sink| self.render_sink(sink)).collect();
         let last = rest.next().and(sinks.last()).map(|sink| sink.id.clone());
-        Ok(Seen { value: (sinks, last), index })
+        Ok(ReadResponse { value: (sinks, last), index })
     }
 
-    fn shown_sink(&self, sink: Sink) -> messages::Sink {
-        let transport = options::shown_transport(&sink.destination);
-        let (position, (kind, options)) = (sink.position(), options::shown(sink.destination));
+    fn render_sink(&self, sink: Sink) -> messages::Sink {
+        let transport = options::render_transport(&sink.destination);
+        let (position, (kind, options)) = (sink.position(), options::render(sink.destination));
         let lag = self.log().map_or(0, |(_, head)| head.tree.size().saturating_sub(position));
-        let failure = Outside::Sink(sink.id.clone()).failure(&lock(&self.shared.reports));
+        let failure = DeliveryTarget::Sink(sink.id.clone()).failure(&lock(&self.shared.reports));
         messages::Sink {
             id: sink.id,
             kind,
             options,
             transport,
-            filter: filter::shown(&sink.filter),
+            filter: filter::render(&sink.filter),
             position,
             lag,
             failure,
@@ -146,7 +148,7 @@ impl Ledger {
     }
 }
 
-fn find(view: &Sight<'_>, id: &str) -> Result<Sink, Error> {
+fn find(view: &AuthorizationContext<'_>, id: &str) -> Result<Sink, Error> {
     view::sink(view, id)?.ok_or_else(no_such_sink)
 }
 

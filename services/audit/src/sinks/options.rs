@@ -3,16 +3,16 @@
 
 use model::{Destination, Sink};
 use model_types::Revision;
-use model_types::limits::{KEEP_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX};
-use outbound::{LogFile, Outlet, Remote, Unfit, Url};
+use model_types::limits::{ROTATE_BYTES_MIN, ROTATED_FILES_MAX, SINK_TEXT_MAX};
+use outbound::{DestinationError, LogFile, RemoteEndpoint, SinkClient, Url};
 use pipeline::Error;
 use values::{Patch, SinkKind, SyslogFraming};
 
 use crate::messages::{SinkOptions, SinkOptionsPatch, SinkTransport};
-use crate::service::Options;
+use crate::service::AuditOptions;
 
-const ROTATE_BYTES: u64 = 100 << 20;
-const KEEP: u32 = 5;
+const ROTATE_BYTES_DEFAULT: u64 = 100 << 20;
+const ROTATED_FILES_DEFAULT: u32 = 5;
 /// The maximum size of a sink's CA certificates in bytes, because the whole sink must fit in one
 /// state record.
 const CA_MAX: usize = 3_000;
@@ -33,14 +33,14 @@ pub(super) fn invalid(option: &str, why: impl std::fmt::Display) -> Error {
     Error::invalid_field(&format!("options.{option}"), format!("`options.{option}` {why}"))
 }
 
-pub(super) fn patched(
+pub(super) fn apply_patch(
     kind: SinkKind,
     sink: Option<&Sink>,
     patch: &SinkOptionsPatch,
     transport: &SinkTransport,
 ) -> Result<Destination, Error> {
-    let old = sink.map(|it| shown(it.destination.clone()).1).unwrap_or_default();
-    let old_transport = sink.map(|it| shown_transport(&it.destination)).unwrap_or_default();
+    let old = sink.map(|it| render(it.destination.clone()).1).unwrap_or_default();
+    let old_transport = sink.map(|it| render_transport(&it.destination)).unwrap_or_default();
     let SinkOptionsPatch { url, address, tls, ca, path, rotate_bytes, keep, secret, authorization } =
         patch;
     let kept = [
@@ -55,18 +55,19 @@ pub(super) fn patched(
         ("authorization", authorization.is_keep()),
     ];
     let own = names(kind);
-    if let Some((foreign, _)) = kept.iter().find(|(name, is_kept)| !is_kept && !own.contains(name))
+    if let Some((unsupported, _)) =
+        kept.iter().find(|(name, is_kept)| !is_kept && !own.contains(name))
     {
         return Err(invalid(
-            foreign,
+            unsupported,
             format_args!("is not for the kind {kind}, which takes {}", own.join(", ")),
         ));
     }
-    let place =
+    let location =
         url.over(old.url).or(address.over(old.address)).or(path.over(old.path)).unwrap_or_default();
-    check_length(own[0], &place)?;
+    check_length(own[0], &location)?;
     let (ca, tls) = (ca.over(old.ca), tls.over(old.tls).unwrap_or(false));
-    if ca.is_some() && !tls && !place.to_ascii_lowercase().starts_with("https:") {
+    if ca.is_some() && !tls && !location.to_ascii_lowercase().starts_with("https:") {
         return Err(invalid("ca", "requires TLS, which this sink does not use"));
     }
     if ca.as_ref().is_some_and(|pem| pem.contains("PRIVATE KEY")) {
@@ -79,8 +80,8 @@ pub(super) fn patched(
         ));
     }
     let (rotate_bytes, keep) = (
-        rotate_bytes.over(old.rotate_bytes).unwrap_or(ROTATE_BYTES),
-        keep.over(old.keep).unwrap_or(KEEP),
+        rotate_bytes.over(old.rotate_bytes).unwrap_or(ROTATE_BYTES_DEFAULT),
+        keep.over(old.keep).unwrap_or(ROTATED_FILES_DEFAULT),
     );
     if kind != SinkKind::Syslog && !transport.framing.is_keep() {
         return Err(Error::invalid_field(
@@ -97,21 +98,21 @@ pub(super) fn patched(
         _ if rotate_bytes < ROTATE_BYTES_MIN => {
             Err(invalid("rotate_bytes", format_args!("must be at least {ROTATE_BYTES_MIN}")))
         }
-        _ if !(1..=KEEP_MAX).contains(&keep) => {
-            Err(invalid("keep", format_args!("must be from 1 to {KEEP_MAX}")))
+        _ if !(1..=ROTATED_FILES_MAX).contains(&keep) => {
+            Err(invalid("keep", format_args!("must be from 1 to {ROTATED_FILES_MAX}")))
         }
-        SinkKind::File => Ok(Destination::File { path: place, rotate_bytes, keep }),
+        SinkKind::File => Ok(Destination::File { path: location, rotate_bytes, keep }),
         SinkKind::Syslog if framing == Some(SyslogFraming::Newline) => {
-            Ok(Destination::SyslogWithNewlines { address: place, tls, ca })
+            Ok(Destination::SyslogWithNewlines { address: location, tls, ca })
         }
-        SinkKind::Syslog => Ok(Destination::Syslog { address: place, tls, ca }),
+        SinkKind::Syslog => Ok(Destination::Syslog { address: location, tls, ca }),
         SinkKind::Webhook => Ok(match header {
-            Some(header) => Destination::WebhookWithHeader { url: place, ca, header },
-            None => Destination::Webhook { url: place, ca },
+            Some(header) => Destination::WebhookWithHeader { url: location, ca, header },
+            None => Destination::Webhook { url: location, ca },
         }),
         SinkKind::Otlp => Ok(match header.filter(|name| name != AUTHORIZATION) {
-            Some(header) => Destination::OtlpWithHeader { url: place, ca, header },
-            None => Destination::Otlp { url: place, ca },
+            Some(header) => Destination::OtlpWithHeader { url: location, ca, header },
+            None => Destination::Otlp { url: location, ca },
         }),
     }
 }
@@ -150,7 +151,7 @@ pub(super) fn check_length(option: &str, text: &str) -> Result<(), Error> {
     })
 }
 
-pub(super) fn shown(destination: Destination) -> (SinkKind, SinkOptions) {
+pub(super) fn render(destination: Destination) -> (SinkKind, SinkOptions) {
     let none = SinkOptions::default();
     match destination {
         Destination::File { path, rotate_bytes, keep } => (
@@ -175,7 +176,7 @@ pub(super) fn shown(destination: Destination) -> (SinkKind, SinkOptions) {
     }
 }
 
-pub(super) fn shown_transport(destination: &Destination) -> SinkTransport {
+pub(super) fn render_transport(destination: &Destination) -> SinkTransport {
     let (framing, header) = match destination {
         Destination::SyslogWithNewlines { .. } => (Some(SyslogFraming::Newline), None),
         Destination::WebhookWithHeader { header, .. }
@@ -191,41 +192,42 @@ pub(super) fn shown_transport(destination: &Destination) -> SinkTransport {
 /// The name of the authorization header that the sink sends, if any.
 pub(super) fn header_name(sink: &Sink) -> Option<String> {
     let has_default = matches!(sink.destination, Destination::Otlp { .. }) && sink.secret.is_some();
-    shown_transport(&sink.destination).header.over(has_default.then(|| AUTHORIZATION.to_owned()))
+    render_transport(&sink.destination).header.over(has_default.then(|| AUTHORIZATION.to_owned()))
 }
 
 /// Builds the client for a sink. Each node checks the destination against its own configuration,
 /// even if the leader accepted it.
-pub(super) fn outlet(
-    node: &Options,
+pub(super) fn build_client(
+    node: &AuditOptions,
     destination: &Destination,
     has_secret: bool,
     positioned: Revision,
-) -> Result<Outlet, Unfit> {
+) -> Result<SinkClient, DestinationError> {
     let (proxy, certificate) = (node.proxy.as_ref(), node.client_certificate.as_ref());
     let parse = |url, ca: &Option<String>| {
         let url = Url::parse(url, ca.as_deref(), &node.hosts)?;
-        let url = url.through(proxy).with_client_certificate(certificate);
-        if has_secret { url.private() } else { Ok(url) }
+        let url = url.with_proxy(proxy).with_client_certificate(certificate);
+        if has_secret { url.require_confidential() } else { Ok(url) }
     };
     match destination {
         Destination::File { path, rotate_bytes, keep } => {
-            LogFile::new(&node.folder, path, (*rotate_bytes, *keep), positioned.0).map(Outlet::File)
+            LogFile::new(&node.folder, path, (*rotate_bytes, *keep), positioned.0)
+                .map(SinkClient::File)
         }
         Destination::Syslog { address, tls, ca }
         | Destination::SyslogWithNewlines { address, tls, ca } => {
-            let mut remote = Remote::parse(address, &node.hosts)?.through(proxy);
+            let mut remote = RemoteEndpoint::parse(address, &node.hosts)?.with_proxy(proxy);
             if *tls {
                 remote = remote.with_tls(ca.as_deref())?.with_client_certificate(certificate);
             }
-            let framing = shown_transport(destination).framing.over(None);
-            Ok(Outlet::Syslog(remote, framing.unwrap_or(SyslogFraming::OctetCounting)))
+            let framing = render_transport(destination).framing.over(None);
+            Ok(SinkClient::Syslog(remote, framing.unwrap_or(SyslogFraming::OctetCounting)))
         }
         Destination::Webhook { url, ca } | Destination::WebhookWithHeader { url, ca, .. } => {
-            parse(url, ca).map(Outlet::Webhook)
+            parse(url, ca).map(SinkClient::Webhook)
         }
         Destination::Otlp { url, ca } | Destination::OtlpWithHeader { url, ca, .. } => {
-            parse(url, ca).map(Outlet::Otlp)
+            parse(url, ca).map(SinkClient::Otlp)
         }
     }
 }

@@ -11,57 +11,60 @@ use pipeline::Error;
 
 use super::delivery::deliver;
 use crate::metrics::{SINK_LAG, SINKS_FAILING};
-use crate::peer_protocol::Message;
-use crate::service::{Ledger, lock, soon};
-use crate::workers::{LOOK, Workers};
+use crate::peer_protocol::AuditPeerRequest;
+use crate::service::{AuditService, commit_deadline, lock};
+use crate::workers::{POLL_INTERVAL, WorkerSet};
 
 /// This node's delivery position for each sink, keyed by the revision at which the sink's position
 /// was last set.
 #[derive(Clone, Default)]
-pub(crate) struct Delivering(Arc<Mutex<BTreeMap<Revision, u64>>>);
+pub(crate) struct SinkPositions(Arc<Mutex<BTreeMap<Revision, u64>>>);
 
-impl Delivering {
+impl SinkPositions {
     fn position(&self, sink: &Sink) -> Option<u64> {
         lock(&self.0).get(&sink.positioned).copied()
     }
 }
 
-impl Ledger {
+impl AuditService {
     /// Keeps a delivery task running for each sink that this node serves, until the future is
     /// dropped.
-    pub(crate) async fn keep_sinks(&self, delivering: &Delivering) {
+    pub(crate) async fn run_sinks(&self, sink_positions: &SinkPositions) {
         SINKS_FAILING.set(0_u64);
-        let (mut workers, mut shown) = (Workers::new(), Vec::<Sink>::new());
+        let (mut workers, mut previous) = (WorkerSet::new(), Vec::<Sink>::new());
         loop {
             let sinks = self.read(|view| view::sinks(view)).unwrap_or_default();
             let own = sinks.iter().filter_map(|sink| {
                 let position = sink
                     .position_of(self.sender(sink)?)
-                    .max(delivering.position(sink).unwrap_or(0));
-                let (delivering, positioned) = (delivering.clone(), sink.positioned);
-                let moved = move |position| lock(&delivering.0).extend([(positioned, position)]);
+                    .max(sink_positions.position(sink).unwrap_or(0));
+                let (sink_positions, positioned) = (sink_positions.clone(), sink.positioned);
+                let moved =
+                    move |position| lock(&sink_positions.0).extend([(positioned, position)]);
                 Some((sink.revision, deliver(self.clone(), sink.clone(), position, moved)))
             });
-            workers.keep(own.collect()).await;
-            lock(&delivering.0)
+            workers.reconcile(own.collect()).await;
+            lock(&sink_positions.0)
                 .retain(|positioned, _| sinks.iter().any(|sink| sink.positioned == *positioned));
-            for gone in shown.iter().filter(|old| sinks.iter().all(|sink| sink.id != old.id)) {
-                SINK_LAG.forget(&[&gone.id]);
+            for removed in previous.iter().filter(|old| sinks.iter().all(|sink| sink.id != old.id))
+            {
+                SINK_LAG.remove(&[&removed.id]);
             }
             for sink in &sinks {
                 let size = self.log().map_or(0, |(_, head)| head.tree.size());
                 SINK_LAG.of(&[&sink.id]).set(size.saturating_sub(sink.position()));
             }
-            shown = sinks;
-            tokio::time::sleep(LOOK).await;
+            previous = sinks;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    pub(crate) async fn save_positions(&self, delivering: &Delivering) -> Result<(), Error> {
+    pub(crate) async fn save_positions(&self, sink_positions: &SinkPositions) -> Result<(), Error> {
         let moved = |sink: Sink| {
             let sender = self.sender(&sink)?;
-            let position =
-                delivering.position(&sink).filter(|it| Some(it) > sink.positions.get(&sender))?;
+            let position = sink_positions
+                .position(&sink)
+                .filter(|it| Some(it) > sink.positions.get(&sender))?;
             Some(SinkMove { id: sink.id, positioned: sink.positioned, sender, position })
         };
         let moves: Vec<_> =
@@ -69,10 +72,10 @@ impl Ledger {
         match self.local.leader().filter(|_| !moves.is_empty()) {
             None => Ok(()),
             Some(leader) if leader == self.local.node_id() => {
-                self.system.commit(MoveSinks(moves), soon()).await
+                self.system.commit(MoveSinks(moves), commit_deadline()).await
             }
             Some(leader) => self
-                .ask(leader, &Message::Written(moves))
+                .call_peer(leader, &AuditPeerRequest::Written(moves))
                 .await
                 .map(drop)
                 .ok_or(Error::OutcomeUnknown),
@@ -81,7 +84,7 @@ impl Ledger {
 
     /// Commits the file sink positions reported by the member `from`. A member may only report its
     /// own positions.
-    pub(crate) async fn save_written(
+    pub(crate) async fn save_reported_positions(
         &self,
         from: NodeId,
         mut moves: Vec<SinkMove>,
@@ -90,12 +93,12 @@ impl Ledger {
         moves.retain(|it| {
             it.sender == Sender::Member(from) && sinks.iter().any(|sink| sink.id == it.id)
         });
-        if !(1..=SINKS_MAX).contains(&moves.len()) || self.is_early(from, "positions") {
+        if !(1..=SINKS_MAX).contains(&moves.len()) || self.is_rate_limited(from, "positions") {
             return Err(Error::Invalid(
                 "a member must only report its own sink positions, at most twice per second".into(),
             ));
         }
-        self.system.commit(MoveSinks(moves), soon()).await
+        self.system.commit(MoveSinks(moves), commit_deadline()).await
     }
 
     /// The identity under which this node delivers to the sink, or `None` if another node is

@@ -11,12 +11,12 @@ use values::{Patch, SecretText, SinkKind};
 
 use super::options::{check_length, header_name, invalid};
 use crate::messages::SinkOptionsPatch;
-use crate::service::Ledger;
+use crate::service::AuditService;
 
-impl Ledger {
+impl AuditService {
     pub(crate) async fn sink_secrets(&self, sink: &Sink) -> Result<SinkSecrets, Error> {
         let Some(stored) = &sink.secret else { return Ok(SinkSecrets::default()) };
-        let plaintext = self.open_secret(&sink.id, stored).await?;
+        let plaintext = self.decrypt_sink_secret(&sink.id, stored).await?;
         let Some(name) = header_name(sink) else {
             return Ok(SinkSecrets { hmac_key: Some(plaintext), header: None });
         };

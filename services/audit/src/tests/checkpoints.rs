@@ -8,12 +8,12 @@ use model_types::Span;
 use service_fixture::Outcome;
 
 use super::Fixture;
-use crate::checkpoints::Sealing;
+use crate::checkpoints::CheckpointState;
 
 impl Fixture {
     /// The newest checkpoint, after its signature has been verified.
     fn checkpoint(&self) -> Checkpoint {
-        let (size, note) = self.ledger.note(false).unwrap().unwrap();
+        let (size, note) = self.service.signed_note(false).unwrap().unwrap();
         let vkey = self.node.block_on(self.reader().status()).unwrap().log_key;
         assert!(Verifier::parse(&vkey).unwrap().has_signed(&note), "{note}");
         Checkpoint::parse(&note).inspect(|it| assert_eq!(it.size, size)).unwrap()
@@ -28,23 +28,23 @@ fn a_checkpoint_is_signed_only_when_it_is_due_and_the_log_has_grown() {
         AuditSettingsPatch { checkpoint_interval, ..AuditSettingsPatch::default() },
         None,
     );
-    let (Fixture { ledger, node }, mut sealing) = (&fixture, Sealing::default());
-    assert_eq!(ledger.note(false), Ok(None));
-    node.block_on(ledger.seal(&mut sealing)).unwrap();
+    let (Fixture { service, node }, mut state) = (&fixture, CheckpointState::default());
+    assert_eq!(service.signed_note(false), Ok(None));
+    node.block_on(service.sign_checkpoint_if_due(&mut state)).unwrap();
     let first = fixture.checkpoint();
     assert_eq!(first.size, fixture.size());
 
-    let applied = || ledger.read(|view| Ok(view.index())).unwrap();
+    let applied = || service.read(|view| Ok(view.index())).unwrap();
     let index = applied();
-    ledger.hurry(false);
-    node.block_on(ledger.seal(&mut sealing)).unwrap();
+    service.request_checkpoint(false);
+    node.block_on(service.sign_checkpoint_if_due(&mut state)).unwrap();
     assert_eq!(applied(), index, "an idle log needs no write");
 
     fixture.grow_to(first.size + 3);
-    node.block_on(ledger.seal(&mut sealing)).unwrap();
+    node.block_on(service.sign_checkpoint_if_due(&mut state)).unwrap();
     assert_eq!(fixture.checkpoint().size, first.size, "the interval has not passed");
-    ledger.hurry(false);
-    node.block_on(ledger.seal(&mut sealing)).unwrap();
+    service.request_checkpoint(false);
+    node.block_on(service.sign_checkpoint_if_due(&mut state)).unwrap();
     assert_eq!(fixture.checkpoint().size, first.size + 3);
 }
 
@@ -73,7 +73,7 @@ fn all_checkpoints_are_consistent_and_signed_by_the_same_key() {
     let checkpoints = [7, 8, 9, 15, 16, 21, 32, 33].map(|size| {
         fixture.grow_to(size);
         fixture.sign_checkpoint();
-        (fixture.checkpoint().tree(), fixture.ledger.log().unwrap().0.log_key.unwrap().vkey)
+        (fixture.checkpoint().tree(), fixture.service.log().unwrap().0.log_key.unwrap().vkey)
     });
     for (position, (old, old_key)) in checkpoints.iter().enumerate() {
         for (new, new_key) in &checkpoints[position..] {
@@ -104,15 +104,15 @@ fn a_hash_tile_contains_the_hashes_of_its_leaves() {
 #[test]
 fn a_member_cosigns_the_checkpoint_with_its_identity_key() {
     let fixture = Fixture::start();
-    let Fixture { ledger, node } = &fixture;
+    let Fixture { service, node } = &fixture;
     fixture.sign_checkpoint();
-    node.block_on(ledger.cosign(0)).assert_error("wrong_state", "no checkpoint is offered");
+    node.block_on(service.cosign(0)).assert_error("wrong_state", "no checkpoint is offered");
     fixture.cosign_checkpoint();
 
-    let (size, note) = ledger.note(true).unwrap().unwrap();
+    let (size, note) = service.signed_note(true).unwrap().unwrap();
     assert_eq!(size, fixture.checkpoint().size);
     let identity = node.block_on(node.unwrapper().slot().node_keys("n1")).unwrap().identity_spki;
-    let member = Verifier::of_member(&fixture.checkpoint().origin, 1, &identity);
+    let member = Verifier::for_member(&fixture.checkpoint().origin, 1, &identity);
     assert!(member.has_signed(&note), "{note}");
-    assert!(!member.has_signed(&ledger.note(false).unwrap().unwrap().1));
+    assert!(!member.has_signed(&service.signed_note(false).unwrap().unwrap().1));
 }

@@ -2,13 +2,13 @@
 
 use model::AuditSettingsPatch;
 use model_types::{Action, Retention, Span};
-use pipeline::{About, Consent, Error};
+use pipeline::{Error, OperatorConsent, RequestAttributes};
 use service_fixture::Outcome;
-use trust::Loosening;
+use trust::SafeguardOverride;
 
 use super::{Fixture, SEGMENT_LEAVES};
-use crate::retention::{Watching, YOUNG};
-use crate::{Prune, Search};
+use crate::retention::{PROTECTED_AGE, RetentionState};
+use crate::{AuditQuery, PruneRequest};
 
 const DAY: Span = Span::from_hours(24);
 
@@ -16,25 +16,33 @@ impl Fixture {
     pub(super) fn set_retention(&self, retention: Retention) {
         let patch =
             AuditSettingsPatch { retention: Some(retention), ..AuditSettingsPatch::default() };
-        self.update_settings(patch, Some(self.node.consent(Loosening::AuditRetention(retention))));
+        self.update_settings(
+            patch,
+            Some(self.node.consent(SafeguardOverride::AuditRetention(retention))),
+        );
     }
 
     /// Runs one round of the retention task. Returns the first leaf that is still served.
     pub(super) fn apply_retention(&self) -> u64 {
-        self.node.block_on(self.ledger.watch_room(&mut Watching::default())).unwrap();
-        self.node.block_on(self.ledger.gather_reports()).unwrap();
-        self.node.block_on(self.ledger.prune_due()).unwrap();
-        self.ledger.log().unwrap().0.minimum
+        self.node.block_on(self.service.check_disk_space(&mut RetentionState::default())).unwrap();
+        self.node.block_on(self.service.gather_reports()).unwrap();
+        self.node.block_on(self.service.prune_due()).unwrap();
+        self.service.log().unwrap().0.minimum
     }
 
-    pub(super) fn prune(&self, before: u64, consent: Option<Consent>) -> Result<u64, Error> {
-        let mut invocation = self.node.root().invocation(Action::PruneAudit, About::default());
-        let prune = Prune { before, archived: None, consent };
-        self.node.block_on(self.ledger.prune(&mut invocation, &prune)).map(|pruned| pruned.value)
+    pub(super) fn prune(
+        &self,
+        before: u64,
+        consent: Option<OperatorConsent>,
+    ) -> Result<u64, Error> {
+        let mut request =
+            self.node.root().request_context(Action::PruneAudit, RequestAttributes::default());
+        let prune = PruneRequest { before, archived: None, consent };
+        self.node.block_on(self.service.prune(&mut request, &prune)).map(|pruned| pruned.value)
     }
 
-    pub(super) fn consent_to_prune(&self, before: u64) -> Consent {
-        self.node.consent(Loosening::Prune { before, archived: None })
+    pub(super) fn consent_to_prune(&self, before: u64) -> OperatorConsent {
+        self.node.consent(SafeguardOverride::Prune { before, archived: None })
     }
 
     /// The `reason` of the newest leaf that records a prune.
@@ -104,7 +112,7 @@ fn pruning_young_leaves_needs_the_operators_signature_for_that_range() {
     assert_eq!(fixture.prune_reason(), "asked");
     assert_eq!(fixture.prune(5, None), Ok(10), "the minimum must not go back");
 
-    fixture.node.advance(Span(YOUNG.0 - 1));
+    fixture.node.advance(Span(PROTECTED_AGE.0 - 1));
     fixture.prune(20, None).assert_code("forbidden");
     fixture.node.advance(Span(1));
     assert_eq!(fixture.prune(20, None), Ok(20));
@@ -117,10 +125,10 @@ fn pruned_leaves_are_not_served_and_their_files_stay_until_a_member_cosigns() {
     fixture.grow_to(30);
     fixture.prune(20, Some(fixture.consent_to_prune(20))).unwrap();
     node.block_on(reader.entry(19)).assert_error("not_found", "was pruned");
-    let page = node.block_on(reader.search(Search::all(0..30, 1))).unwrap();
+    let page = node.block_on(reader.search(AuditQuery::all(0..30, 1))).unwrap();
     assert_eq!(page.entries[0].leaf, 20);
 
-    let first_stored = || fixture.ledger.log().unwrap().0.kept_from;
+    let first_stored = || fixture.service.log().unwrap().0.kept_from;
     fixture.sign_checkpoint();
     assert_eq!(first_stored(), 0);
     fixture.cosign_checkpoint();

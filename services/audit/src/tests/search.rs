@@ -3,37 +3,37 @@
 
 use model_types::TokenRole::{Auditor, User};
 use model_types::{Action, Namespace, Span};
-use pipeline::Place;
+use pipeline::RequestTarget;
 use service_fixture::{Outcome, Random, for_each_seed, new_key, wait_until};
 use values::AuditEntry;
 
 use super::Fixture;
-use crate::{Reader, Search};
+use crate::{AuditQuery, AuditReader};
 
 /// Follows the pages of a search, and returns the indices of the leaves.
-fn search_all(fixture: &Fixture, reader: &Reader, mut search: Search) -> Vec<u64> {
+fn search_all(fixture: &Fixture, reader: &AuditReader, mut search: AuditQuery) -> Vec<u64> {
     let mut leaves = Vec::new();
     while !search.leaves.is_empty() {
         let page = fixture.node.block_on(reader.search(search.clone())).unwrap();
         assert!(page.entries.len() <= search.limit);
         leaves.extend(page.entries.iter().map(|entry| entry.leaf));
-        search.leaves = page.rest;
+        search.leaves = page.remaining;
     }
     leaves
 }
 
 /// Builds a random query with filter values from existing records, so that most queries have
 /// results.
-fn random_search(random: &mut Random, entries: &[AuditEntry]) -> Search {
+fn random_search(random: &mut Random, entries: &[AuditEntry]) -> AuditQuery {
     let (entry, size) = (random.pick(entries), entries.len() as u64);
     let mut filter = |value: &String, one_in| random.one_in(one_in).then(|| value.clone());
-    let mut search = Search {
+    let mut search = AuditQuery {
         principal: filter(&entry.principal, 3),
         action: filter(&entry.action, 3),
         outcome: filter(&entry.outcome, 3),
         operation: filter(&entry.operation, 12),
         request_id: filter(&entry.request_id, 12),
-        ..Search::all(0..u64::MAX, 1)
+        ..AuditQuery::all(0..u64::MAX, 1)
     };
     (search.limit, search.newest_first) = (1 + random.index(20), random.one_in(2));
     if random.one_in(3) {
@@ -48,7 +48,7 @@ fn random_search(random: &mut Random, entries: &[AuditEntry]) -> Search {
     search
 }
 
-fn matches(search: &Search, entry: &AuditEntry) -> bool {
+fn matches(search: &AuditQuery, entry: &AuditEntry) -> bool {
     let fields = [
         (&search.principal, &entry.principal),
         (&search.action, &entry.action),
@@ -111,12 +111,12 @@ fn an_auditor_of_a_namespace_finds_only_its_leaves() {
         fixture.size() - 1
     });
     let reader = fixture.reader_for(&auditor);
-    let uses = Search {
+    let uses = AuditQuery {
         keys: vec!["k".into()],
         action: Some("encrypt".into()),
         // The service must replace this namespace with the one that the caller may read.
         namespace: Some(Namespace::default()),
-        ..Search::all(0..u64::MAX, 10)
+        ..AuditQuery::all(0..u64::MAX, 10)
     };
     assert_eq!(search_all(&fixture, &reader, uses.clone()), [own]);
     assert_eq!(search_all(&fixture, &fixture.reader(), uses), [foreign, own]);
@@ -129,12 +129,12 @@ fn reading_needs_the_auditor_role_and_ends_when_the_token_expires() {
     let fixture = Fixture::start();
     let root = fixture.node.root();
     let user = root.create_token(&[User]).unwrap();
-    let invocation = user.invocation(Action::SearchAudit, Place::Widest.into());
-    fixture.ledger.reader(invocation).assert_code("forbidden");
+    let request = user.request_context(Action::SearchAudit, RequestTarget::Widest.into());
+    fixture.service.reader(request).assert_code("forbidden");
 
     let auditor = root.create_token_with(&[Auditor], |it| it.new.ttl = Some(values::Span(1_000)));
     let reader = fixture.reader_for(&auditor.unwrap());
-    wait_until("the reader may continue", &|| reader.may_go_on());
+    wait_until("the reader may continue", &|| reader.is_still_authorized());
     fixture.node.advance(Span(1_000));
-    assert!(!reader.may_go_on());
+    assert!(!reader.is_still_authorized());
 }

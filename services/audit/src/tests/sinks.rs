@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use model::{Sender, SinkMove, view};
 use model_types::{Action, NodeId, Retention, Span};
-use pipeline::{About, Error};
+use pipeline::{Error, RequestAttributes};
 use serde_json::{Value, json};
 use service_fixture::Outcome;
 
 use super::{Fixture, SEGMENT_LEAVES};
 use crate::messages;
-use crate::sinks::Delivering;
+use crate::sinks::SinkPositions;
 
 /// Splits a JSON body into a sink request and its optional `transport` member.
 fn parse_request<T: serde::de::DeserializeOwned>(mut body: Value) -> (T, messages::SinkTransport) {
@@ -20,10 +20,11 @@ fn parse_request<T: serde::de::DeserializeOwned>(mut body: Value) -> (T, message
 
 impl Fixture {
     fn create_sink(&self, body: Value) -> Result<messages::Sink, Error> {
-        let mut invocation = self.node.root().invocation(Action::CreateSink, About::default());
+        let mut invocation =
+            self.node.root().request_context(Action::CreateSink, RequestAttributes::default());
         let (request, transport) = parse_request(body);
         self.node
-            .block_on(self.ledger.create_sink(&mut invocation, &request, &transport))
+            .block_on(self.service.create_sink(&mut invocation, &request, &transport))
             .map(|created| created.value)
     }
 
@@ -36,34 +37,39 @@ impl Fixture {
     }
 
     fn update_sink(&self, body: Value) -> Result<messages::Sink, Error> {
-        let mut invocation = self.node.root().invocation(Action::UpdateSink, About::default());
+        let mut invocation =
+            self.node.root().request_context(Action::UpdateSink, RequestAttributes::default());
         let (request, transport) = parse_request(body);
-        let updated =
-            self.node.block_on(self.ledger.update_sink(&mut invocation, "s", &request, &transport));
+        let updated = self.node.block_on(self.service.update_sink(
+            &mut invocation,
+            "s",
+            &request,
+            &transport,
+        ));
         updated.map(|updated| updated.value)
     }
 
     fn stored_sink(&self) -> model::Sink {
-        self.ledger.read(|view| view::sink(view, "s")).unwrap().unwrap()
+        self.service.read(|view| view::sink(view, "s")).unwrap().unwrap()
     }
 
     /// Runs delivery, as after a restart, until the stored position is at the end of the log. Returns all records
     /// in the file.
     fn deliver(&self) -> Vec<Value> {
-        let delivering = Delivering::default();
+        let sink_positions = SinkPositions::default();
         let caught_up = async {
             while self.stored_sink().position() < self.size() {
                 tokio::time::sleep(Duration::from_millis(10)).await;
-                self.ledger.save_positions(&delivering).await.unwrap();
+                self.service.save_positions(&sink_positions).await.unwrap();
             }
         };
         self.node.block_on(async {
             tokio::select! {
-                () = self.ledger.keep_sinks(&delivering) => unreachable!("it runs until it is dropped"),
+                () = self.service.run_sinks(&sink_positions) => unreachable!("it runs until it is dropped"),
                 done = tokio::time::timeout(Duration::from_mins(1), caught_up) => done.unwrap(),
             }
         });
-        let file = std::fs::read_to_string(self.node.sink_folder().home.join("s")).unwrap();
+        let file = std::fs::read_to_string(self.node.sink_folder().base.join("s")).unwrap();
         file.lines().map(|line| line.parse().unwrap()).collect()
     }
 }
@@ -116,17 +122,18 @@ fn a_sink_gets_the_leaves_that_match_all_fields_of_its_filter() {
 #[test]
 fn a_position_report_is_ignored_if_it_is_stale_and_rejected_if_it_is_for_another_member() {
     let fixture = Fixture::start();
-    let Fixture { ledger, node } = &fixture;
+    let Fixture { service, node } = &fixture;
     fixture.grow_to(20);
     fixture.create_file_sink(Some(5), &Value::Null);
     let (positioned, sender) = (fixture.stored_sink().positioned, Sender::Member(NodeId(1)));
     let moves = |position| vec![SinkMove { id: "s".into(), positioned, sender, position }];
-    node.block_on(ledger.save_written(NodeId(2), moves(9))).assert_code("invalid_argument");
+    node.block_on(service.save_reported_positions(NodeId(2), moves(9)))
+        .assert_code("invalid_argument");
     assert_eq!(fixture.stored_sink().position(), 5);
 
     // A progress report from before the operator reset the sink's position must not undo the reset.
     fixture.update_sink(json!({"position": 2})).unwrap();
-    node.block_on(ledger.save_written(NodeId(1), moves(9))).unwrap();
+    node.block_on(service.save_reported_positions(NodeId(1), moves(9))).unwrap();
     assert_eq!(fixture.stored_sink().position(), 2);
 }
 
@@ -167,9 +174,9 @@ fn a_sink_gets_a_gap_record_for_leaves_that_were_pruned_for_space() {
 /// Delivery does not run in this test, so nothing connects to these hosts.
 #[test]
 fn invalid_or_unlisted_destinations_are_rejected() {
-    let listed = ["siem.invalid"].map(|host| outbound::Hosts::entry(host).unwrap());
+    let listed = ["siem.invalid"].map(|host| outbound::AllowedHosts::parse_entry(host).unwrap());
     let fixture = Fixture::start_with(|options| options.hosts.0 = Some(listed.into()));
-    let outside = fixture.node.sink_folder().home.with_file_name("outside");
+    let outside = fixture.node.sink_folder().base.with_file_name("outside");
     let (http, https) = ("http://siem.invalid", "https://siem.invalid");
     for (kind, options, message) in [
         ("file", json!({"path": outside}), "inside the directory"),
@@ -191,7 +198,7 @@ fn invalid_or_unlisted_destinations_are_rejected() {
         let result = fixture.create_sink(json!({"kind": kind, "options": options}));
         result.assert_error("invalid_argument", message);
     }
-    assert!(fixture.ledger.read(|view| view::sinks(view)).unwrap().is_empty());
+    assert!(fixture.service.read(|view| view::sinks(view)).unwrap().is_empty());
 
     fixture.create_file_sink(None, &Value::Null);
     for (patch, message) in [
@@ -210,7 +217,7 @@ fn the_two_secrets_of_a_webhook_change_independently() {
     fixture.create_sink(json!({"id": "s", "kind": "webhook", "options": options})).unwrap();
     let stored = || {
         let secrets =
-            fixture.node.block_on(fixture.ledger.sink_secrets(&fixture.stored_sink())).unwrap();
+            fixture.node.block_on(fixture.service.sink_secrets(&fixture.stored_sink())).unwrap();
         let text =
             |it: crypto::SecretBytes| it.expose(|it| String::from_utf8_lossy(it).into_owned());
         let header = secrets.header.map(|(name, value)| format!("{name}: {}", text(value)));

@@ -5,49 +5,49 @@ use std::sync::atomic::Ordering;
 
 use crypto::note::Verifier;
 use merkle_log::proof::consistency_path;
-use model::{KeepCosignature, SignedHead, Witness, Witnessed, view};
+use model::{KeepCosignature, SignedHead, Witness, WitnessCosignature, view};
 use model_types::Span;
-use outbound::{Added, Undelivered, Url, add_checkpoint};
+use outbound::{SendError, Url, WitnessResponse, add_checkpoint};
 use pipeline::Error;
 use tokio::time::sleep;
 
 use crate::metrics::WITNESSES_FAILING;
-use crate::peer_protocol::Outside;
+use crate::peer_protocol::DeliveryTarget;
 use crate::proofs;
-use crate::service::{Ledger, soon};
-use crate::workers::{Attempts, Failure, LOOK, Workers};
+use crate::service::{AuditService, commit_deadline};
+use crate::workers::{DeliveryError, POLL_INTERVAL, RetryTracker, WorkerSet};
 
 /// How often a checkpoint is submitted to a witness, unless a caller is waiting for a cosignature.
-const EVERY: Span = Span(60_000);
+const SUBMIT_INTERVAL: Span = Span(60_000);
 
-impl Ledger {
+impl AuditService {
     /// While this node is the leader, keeps one task running per witness. Runs until the future is
     /// dropped.
-    pub(crate) async fn keep_witnesses(&self) {
+    pub(crate) async fn run_witnesses(&self) {
         WITNESSES_FAILING.set(0_u64);
-        let mut workers = Workers::new();
+        let mut workers = WorkerSet::new();
         loop {
             let all = self.read(|view| view::witnesses(view)).unwrap_or_default().into_iter();
             let own = all
                 .filter(|_| self.local.is_leader())
-                .map(|(it, _)| (it.clone(), self.clone().keep_witness(it)));
-            workers.keep(own.collect()).await;
-            sleep(LOOK).await;
+                .map(|(it, _)| (it.clone(), self.clone().run_witness(it)));
+            workers.reconcile(own.collect()).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn keep_witness(self, witness: Witness) {
-        let mut attempts = Attempts::new(&self, Outside::Witness(witness.name.clone()));
+    async fn run_witness(self, witness: Witness) {
+        let mut attempts = RetryTracker::new(&self, DeliveryTarget::Witness(witness.name.clone()));
         loop {
             match self.update_witness(&witness).await {
                 Ok(()) => attempts.succeeded(),
                 Err(why) => attempts.failed(why).await,
             }
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn update_witness(&self, witness: &Witness) -> Result<(), Failure> {
+    async fn update_witness(&self, witness: &Witness) -> Result<(), DeliveryError> {
         let (all, cosigned) =
             self.read(|view| Ok((view::witnesses(view)?, view::cosigned(view)?)))?;
         let Some(((_, last), cosigned)) =
@@ -57,31 +57,32 @@ impl Ledger {
         };
         let is_due = last.size == 0
             || last.size < self.shared.wants_witnessed.load(Ordering::Relaxed)
-            || last.at.plus(EVERY) <= self.local.now().max(cosigned.head.at);
+            || last.at.plus(SUBMIT_INTERVAL) <= self.local.now().max(cosigned.head.at);
         // Ignore a failure to save the proof hashes, because the proof can usually still be
         // computed from the log.
-        drop(self.keep_proof_start(witness, &last).await);
+        drop(self.save_proof_start(witness, &last).await);
         if is_due && last.size < cosigned.head.size {
-            let signature = self.ask_witness(witness, &last, &cosigned.head).await?;
+            let signature = self.request_cosignature(witness, &last, &cosigned.head).await?;
             let keep = KeepCosignature {
                 vkey: witness.vkey.clone(),
                 size: cosigned.head.size,
                 signature,
                 proof_start: Vec::new(),
             };
-            self.system.commit(keep, soon()).await?;
+            self.system.commit(keep, commit_deadline()).await?;
         }
         Ok(())
     }
 
-    async fn ask_witness(
+    async fn request_cosignature(
         &self,
         witness: &Witness,
-        last: &Witnessed,
+        last: &WitnessCosignature,
         head: &SignedHead,
-    ) -> Result<Vec<u8>, Failure> {
-        let url = Url::parse(&witness.url, None, &self.options.hosts).map_err(Undelivered::from)?;
-        let url = url.through(self.options.witness_proxy.as_ref().or(self.options.proxy.as_ref()));
+    ) -> Result<Vec<u8>, DeliveryError> {
+        let url = Url::parse(&witness.url, None, &self.options.hosts).map_err(SendError::from)?;
+        let url =
+            url.with_proxy(self.options.witness_proxy.as_ref().or(self.options.proxy.as_ref()));
         let text = self.log()?.0.checkpoint_of(head.size, head.root).to_string();
         let (mut old, mut start) = (last.size, &last.proof_start[..]);
         // Retry once with the tree size that the witness reports, because a response or the
@@ -94,22 +95,26 @@ impl Ledger {
             let proof =
                 [known, &self.with_files(move |files| proofs::hashes(files, rest)).await?].concat();
             match add_checkpoint(&url, old, &proof, &format!("{text}\n{}", head.line)).await? {
-                Added::Cosigned(lines) => {
+                WitnessResponse::Cosigned(lines) => {
                     let key = Verifier::parse_witness(&witness.vkey);
                     return key
-                        .and_then(|key| key.signature_among(&lines, &text))
-                        .ok_or(Failure::Unsigned);
+                        .and_then(|key| key.find_signature(&lines, &text))
+                        .ok_or(DeliveryError::Unsigned);
                 }
-                Added::Knows(size) if size <= head.size => (old, start) = (size, &[]),
-                Added::Knows(_) => break,
+                WitnessResponse::Knows(size) if size <= head.size => (old, start) = (size, &[]),
+                WitnessResponse::Knows(_) => break,
             }
         }
-        Err(Undelivered::Forked.into())
+        Err(SendError::Forked.into())
     }
 
     /// Saves the first hashes of the witness's next consistency proof, so that the proof survives
     /// pruning. They are known once the segment is complete, which is before it can be pruned.
-    async fn keep_proof_start(&self, witness: &Witness, last: &Witnessed) -> Result<(), Error> {
+    async fn save_proof_start(
+        &self,
+        witness: &Witness,
+        last: &WitnessCosignature,
+    ) -> Result<(), Error> {
         let segment = self.replica.audit().segment_of(last.size);
         if last.size == segment.start
             || !last.proof_start.is_empty()
@@ -126,10 +131,10 @@ impl Ledger {
             signature: last.signature.clone(),
             proof_start,
         };
-        self.system.commit(keep, soon()).await
+        self.system.commit(keep, commit_deadline()).await
     }
 
-    pub(crate) fn hurry_witnesses(&self) -> Result<(), Error> {
+    pub(crate) fn request_witness_update(&self) -> Result<(), Error> {
         let size = self.read(|view| view::cosigned(view))?.map_or(0, |it| it.head.size);
         self.shared.wants_witnessed.fetch_max(size, Ordering::Relaxed);
         Ok(())
@@ -138,7 +143,7 @@ impl Ledger {
     /// Returns each witness's signature line for the checkpoint of this size, or `None` if the
     /// witness has not cosigned it.
     pub(crate) fn witness_lines(&self, size: u64) -> Result<Vec<Option<String>>, Error> {
-        let line = |(witness, last): (Witness, Witnessed)| {
+        let line = |(witness, last): (Witness, WitnessCosignature)| {
             Some(
                 Verifier::parse_witness(&witness.vkey)
                     .filter(|_| last.size == size)?

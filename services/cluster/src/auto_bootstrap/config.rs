@@ -11,30 +11,31 @@ use std::collections::{BTreeMap, BTreeSet};
 use crypto::shared_secret::{SharedSecret, UNTIL_REVOKED_MS};
 use model::{Change, CreateJoinToken, GrantJoins};
 use model_types::{Lineage, MemberRole, Span, Time, TokenId};
-use pipeline::{NoEntropy, Seams};
+use pipeline::{EntropyError, Environment};
 use thiserror::Error;
 use tokio::sync::watch;
 use trust::{
-    AdmissionGrant, GrantStatement, Operators, Pinned, Refused, Signature, Statement, Voucher,
+    AdmissionGrant, GrantStatement, MemberStatement, Operators, Signature, StatementError,
+    TrustRoot, Voucher,
 };
 use zeroize::Zeroizing;
 
 /// Peer addresses of the expected members, by name.
-pub type Expected = BTreeMap<String, String>;
+pub type ExpectedMembers = BTreeMap<String, String>;
 
 /// A node's auto-bootstrap configuration.
 #[derive(Debug)]
-pub struct Installation {
+pub struct AutoBootstrap {
     secret: SharedSecret,
     /// The expected members. The list is reloaded while the node runs.
-    expected: watch::Receiver<Expected>,
-    authorized: Option<Authorized>,
-    seams: Seams,
+    expected: watch::Receiver<ExpectedMembers>,
+    authorized: Option<OperatorAuthorization>,
+    seams: Environment,
 }
 
 /// The admission grant and certificate names that operators signed before deployment.
 #[derive(Clone, Debug)]
-pub struct Authorized {
+pub struct OperatorAuthorization {
     pub operators: Operators,
     pub grant: AdmissionGrant,
     /// Host names allowed in every member's certificate. If empty, the configured names are used.
@@ -43,70 +44,71 @@ pub struct Authorized {
 }
 
 /// Returns the ID of the join token that auto-bootstrap uses to admit members.
-pub fn installation_token(lineage: Lineage) -> TokenId {
+pub fn auto_join_token_id(lineage: Lineage) -> TokenId {
     TokenId(join_token(&lineage.0))
 }
 
 /// The parameters of a new cluster: its lineage, its operators and their admission grant.
-pub(crate) struct Charter {
-    pub(crate) pinned: Pinned,
+pub(crate) struct BootstrapParameters {
+    pub(crate) pinned: TrustRoot,
     grant: AdmissionGrant,
     statement: GrantStatement,
 }
 
 /// Why the auto-bootstrap configuration cannot be used to create a cluster.
 #[derive(Debug, Error)]
-pub enum NoCharter {
+pub enum BootstrapConfigError {
     #[error("the grant's statement: {0}")]
-    Statement(trust::Undecodable),
+    Statement(trust::RecordDecodeError),
     #[error(transparent)]
-    Operators(#[from] trust::NoOperators),
+    Operators(#[from] trust::OperatorSetError),
     #[error("the grant: {0}")]
-    Grant(Refused),
+    Grant(StatementError),
     #[error("the names in the grant: {0}")]
-    Names(Refused),
+    Names(StatementError),
     #[error("the grant was made with another shared secret")]
     OtherSecret,
     #[error("the grant has expired: have the operators sign another")]
     Expired,
     #[error(transparent)]
-    Random(#[from] NoEntropy),
+    Random(#[from] EntropyError),
 }
 
-impl Installation {
+impl AutoBootstrap {
     pub fn new(
         secret: SharedSecret,
-        expected: watch::Receiver<Expected>,
-        authorized: Option<Authorized>,
-        seams: Seams,
+        expected: watch::Receiver<ExpectedMembers>,
+        authorized: Option<OperatorAuthorization>,
+        seams: Environment,
     ) -> Self {
         Self { secret, expected, authorized, seams }
     }
 
-    pub(crate) fn seams(&self) -> &Seams {
+    pub(crate) fn seams(&self) -> &Environment {
         &self.seams
     }
 
-    pub(crate) fn expected(&self) -> Expected {
+    pub(crate) fn expected(&self) -> ExpectedMembers {
         self.expected.borrow().clone()
     }
 
     /// Returns a digest of the expected members and the operators. Nodes bootstrap together only if
     /// their digests match.
-    pub(crate) fn expects(&self) -> [u8; 32] {
+    pub(crate) fn config_digest(&self) -> [u8; 32] {
         let expected = self.expected.borrow();
         let names: Vec<&[u8]> = expected.keys().map(String::as_bytes).collect();
-        let operators = self.authorized.as_ref().map(|Authorized { operators, grant, .. }| {
-            [trust::encode(operators), grant.statement.clone()].concat()
-        });
+        let operators =
+            self.authorized.as_ref().map(|OperatorAuthorization { operators, grant, .. }| {
+                [trust::encode(operators), grant.statement.clone()].concat()
+            });
         let names = crypto::digest::sha256_parts(&names);
         crypto::digest::sha256_parts(&[&names, &operators.unwrap_or_default()])
     }
 
     /// Returns whether `other` has the same secret, expected members and operators.
-    pub fn is_as(&self, other: &Self) -> bool {
+    pub fn has_same_config(&self, other: &Self) -> bool {
         let same = |parts: &[&[u8]]| crypto::digest::equal(&self.tag(parts), &other.tag(parts));
-        same(&[b"same"]) && self.expects() == other.expects()
+        same(&[b"same"]) && self.config_digest() == other.config_digest()
     }
 
     pub(crate) fn tag(&self, parts: &[&[u8]]) -> [u8; 32] {
@@ -115,25 +117,29 @@ impl Installation {
 
     /// Returns the join token in the form sent to the cluster. `operators` is the digest of the
     /// operator keys when the token was created.
-    pub(crate) fn shown(&self, lineage: Lineage, operators: &[u8; 32]) -> Zeroizing<String> {
-        let id = installation_token(lineage);
+    pub(crate) fn presented_token(
+        &self,
+        lineage: Lineage,
+        operators: &[u8; 32],
+    ) -> Zeroizing<String> {
+        let id = auto_join_token_id(lineage);
         let secret = self.secret.join_secret(&lineage.0);
         let operators = hex::encode(operators);
         Zeroizing::new(format!("sj.{id}.{}.{lineage}.{operators}", secret.as_str()))
     }
 
     /// Returns the join token with the admission grant's private key appended.
-    pub(crate) fn ticket(&self, lineage: Lineage, operators: &[u8; 32]) -> Zeroizing<String> {
-        let shown = self.shown(lineage, operators);
-        let seed = self.secret.admitting_seed(&lineage.0);
+    pub(crate) fn full_token(&self, lineage: Lineage, operators: &[u8; 32]) -> Zeroizing<String> {
+        let shown = self.presented_token(lineage, operators);
+        let seed = self.secret.grant_key_seed(&lineage.0);
         Zeroizing::new(format!("{}.{}", shown.as_str(), hex::encode(seed.as_slice())))
     }
 
     /// Verifies and returns the certificate names that operators signed, if any.
     pub(crate) fn signed_names(
         &self,
-        pinned: &Pinned,
-    ) -> Result<Option<BTreeSet<String>>, Refused> {
+        pinned: &TrustRoot,
+    ) -> Result<Option<BTreeSet<String>>, StatementError> {
         let Some(files) = self.authorized.as_ref().filter(|it| !it.names.is_empty()) else {
             return Ok(None);
         };
@@ -143,44 +149,45 @@ impl Installation {
 
     /// Returns the verified bootstrap parameters. If operators supplied no grant, one is signed
     /// with an operator key derived from the shared secret.
-    pub(crate) fn charter(&self) -> Result<Charter, NoCharter> {
-        let (pinned, grant) = if let Some(Authorized { operators, grant, .. }) = &self.authorized {
-            let statement: GrantStatement =
-                trust::decode(&grant.statement).map_err(NoCharter::Statement)?;
-            operators.check()?;
-            (Pinned::first(statement.lineage, operators.clone()), grant.clone())
-        } else {
-            self.on_the_spot(Lineage(self.seams.id()?))
-        };
-        let statement = pinned.verify_grant(&grant).map_err(NoCharter::Grant)?;
-        self.signed_names(&pinned).map_err(NoCharter::Names)?;
+    pub(crate) fn bootstrap_parameters(&self) -> Result<BootstrapParameters, BootstrapConfigError> {
+        let (pinned, grant) =
+            if let Some(OperatorAuthorization { operators, grant, .. }) = &self.authorized {
+                let statement: GrantStatement =
+                    trust::decode(&grant.statement).map_err(BootstrapConfigError::Statement)?;
+                operators.check()?;
+                (TrustRoot::initial(statement.lineage, operators.clone()), grant.clone())
+            } else {
+                self.self_signed_grant(Lineage(self.seams.random_id()?))
+            };
+        let statement = pinned.verify_grant(&grant).map_err(BootstrapConfigError::Grant)?;
+        self.signed_names(&pinned).map_err(BootstrapConfigError::Names)?;
         let lineage = statement.lineage;
-        if statement.key != self.secret.admitting(&lineage.0).public().0
-            || statement.token != installation_token(lineage)
+        if statement.key != self.secret.grant_key(&lineage.0).public().0
+            || statement.token != auto_join_token_id(lineage)
         {
-            return Err(NoCharter::OtherSecret);
+            return Err(BootstrapConfigError::OtherSecret);
         }
         if statement.expires_at <= self.seams.now() {
-            return Err(NoCharter::Expired);
+            return Err(BootstrapConfigError::Expired);
         }
-        Ok(Charter { pinned, grant, statement })
+        Ok(BootstrapParameters { pinned, grant, statement })
     }
 
-    fn on_the_spot(&self, lineage: Lineage) -> (Pinned, AdmissionGrant) {
+    fn self_signed_grant(&self, lineage: Lineage) -> (TrustRoot, AdmissionGrant) {
         let operator = self.secret.operator(&lineage.0);
         let operators = Operators { keys: vec![operator.public().0], threshold: 1 };
         let statement = self.statement(lineage).to_bytes();
         let bytes = operator.sign(crypto::sign::GRANT, &statement).to_vec();
         let signatures = vec![Signature { by: operator.public().0, bytes }];
-        (Pinned::first(lineage, operators), AdmissionGrant { statement, signatures })
+        (TrustRoot::initial(lineage, operators), AdmissionGrant { statement, signatures })
     }
 
     /// Builds the statement of a grant that admits any expected member until it is revoked.
     pub(crate) fn statement(&self, lineage: Lineage) -> GrantStatement {
         GrantStatement {
             lineage,
-            token: installation_token(lineage),
-            key: self.secret.admitting(&lineage.0).public().0,
+            token: auto_join_token_id(lineage),
+            key: self.secret.grant_key(&lineage.0).public().0,
             name: None,
             name_pattern: None,
             zone: None,
@@ -191,7 +198,7 @@ impl Installation {
     }
 
     /// Returns whether the only operator key is the one derived from the shared secret.
-    pub(crate) fn made(&self, lineage: Lineage, operators: &Operators) -> bool {
+    pub(crate) fn is_derived_operator(&self, lineage: Lineage, operators: &Operators) -> bool {
         operators.keys == [self.secret.operator(&lineage.0).public().0]
     }
 
@@ -200,13 +207,13 @@ impl Installation {
     }
 
     /// Returns the state changes that create the join token and attach its admission grant.
-    pub(crate) fn admit_by(
+    pub(crate) fn grant_changes(
         &self,
-        pinned: &Pinned,
+        pinned: &TrustRoot,
         grant: &AdmissionGrant,
         statement: &GrantStatement,
     ) -> (CreateJoinToken, GrantJoins) {
-        let shown = self.shown(pinned.lineage, &pinned.operators.digest());
+        let shown = self.presented_token(pinned.lineage, &pinned.operators.digest());
         let token = CreateJoinToken {
             id: statement.token,
             digest: crypto::sha256(shown.as_bytes()),
@@ -222,17 +229,22 @@ impl Installation {
     }
 }
 
-impl Charter {
+impl BootstrapParameters {
     /// Signs the first member's statement with the admission grant's key.
-    pub(crate) fn vouch(&self, installation: &Installation, member: &Statement) -> Vec<Signature> {
-        let key = installation.secret.admitting(&self.pinned.lineage.0);
+    pub(crate) fn sign_first_member(
+        &self,
+        auto_bootstrap: &AutoBootstrap,
+        member: &MemberStatement,
+    ) -> Vec<Signature> {
+        let key = auto_bootstrap.secret.grant_key(&self.pinned.lineage.0);
         let signature = key.sign(crypto::sign::GRANTED_MEMBER, &member.to_bytes()).to_vec();
         let voucher = Voucher { grant: self.grant.clone(), signature };
         vec![Signature { by: self.statement.key, bytes: trust::encode(&voucher) }]
     }
 
-    pub(crate) fn admits(&self, installation: &Installation) -> [Change; 2] {
-        let (token, grant) = installation.admit_by(&self.pinned, &self.grant, &self.statement);
+    pub(crate) fn grant_changes(&self, auto_bootstrap: &AutoBootstrap) -> [Change; 2] {
+        let (token, grant) =
+            auto_bootstrap.grant_changes(&self.pinned, &self.grant, &self.statement);
         [token.into(), grant.into()]
     }
 }

@@ -14,15 +14,15 @@ use tokio::time::Instant;
 use transport::Peers;
 use zeroize::Zeroizing;
 
-use super::config::Installation;
+use super::config::AutoBootstrap;
 use super::greeting::greet;
-use crate::protocol::Stage;
+use crate::protocol::BootstrapStage;
 
-const ANSWERS: Duration = Duration::from_secs(3);
+const RPC_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Whether the data directory has ever belonged to a cluster.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Volume {
+pub enum VolumeState {
     Empty,
     /// The data directory once belonged to a cluster, even if its state is now gone.
     Returning,
@@ -30,8 +30,8 @@ pub enum Volume {
 
 /// The next action for a node that has no cluster.
 #[derive(Debug)]
-pub enum Step {
-    Found,
+pub enum BootstrapStep {
+    Bootstrap,
     Join {
         token: Zeroizing<String>,
         /// The peer addresses of existing members.
@@ -40,78 +40,87 @@ pub enum Step {
     Wait {
         why: String,
         /// Whether a peer already belongs to a cluster.
-        elsewhere: bool,
+        cluster_exists: bool,
     },
 }
 
 /// The result of querying another expected member's bootstrap stage.
 #[derive(Clone, Debug, PartialEq)]
-enum Heard {
-    Said(Stage),
+enum PeerReport {
+    Responded(BootstrapStage),
     /// The query failed for the given reason, so the peer's stage is unknown.
-    Nothing(String),
+    Unknown(String),
 }
 
 /// Queries all other expected members once, then decides whether to bootstrap, join or wait.
-pub async fn next(
+pub async fn next_bootstrap_step(
     peers: &Peers,
     own_spki: &[u8],
-    installation: &Arc<Installation>,
+    auto_bootstrap: &Arc<AutoBootstrap>,
     name: &str,
-    volume: Volume,
-) -> Step {
-    let expected = installation.expected();
-    let mut asked = JoinSet::new();
+    volume: VolumeState,
+) -> BootstrapStep {
+    let expected = auto_bootstrap.expected();
+    let mut requests = JoinSet::new();
     for (other, address) in expected.clone().into_iter().filter(|(other, _)| other != name) {
         let (peers, spki) = (peers.clone(), own_spki.to_vec());
-        let installation = Arc::clone(installation);
-        asked.spawn(async move {
-            let deadline = Instant::now() + ANSWERS;
-            let heard = match greet(&peers, &spki, &installation, &address, deadline).await {
-                Ok(stage) => Heard::Said(stage),
-                Err(why) => Heard::Nothing(why.to_string()),
+        let auto_bootstrap = Arc::clone(auto_bootstrap);
+        requests.spawn(async move {
+            let deadline = Instant::now() + RPC_TIMEOUT;
+            let reported = match greet(&peers, &spki, &auto_bootstrap, &address, deadline).await {
+                Ok(stage) => PeerReport::Responded(stage),
+                Err(why) => PeerReport::Unknown(why.to_string()),
             };
-            (other, heard)
+            (other, reported)
         });
     }
-    let heard = asked.join_all().await.into_iter().collect();
-    match decide(name, volume, installation.expects(), &expected, &heard) {
-        Decision::Found => Step::Found,
+    let reported = requests.join_all().await.into_iter().collect();
+    match decide(name, volume, auto_bootstrap.config_digest(), &expected, &reported) {
+        Decision::Bootstrap => BootstrapStep::Bootstrap,
         Decision::Join { lineage, operators, addresses } => {
-            Step::Join { token: installation.ticket(lineage, &operators), addresses }
+            BootstrapStep::Join { token: auto_bootstrap.full_token(lineage, &operators), addresses }
         }
-        Decision::Wait { why, elsewhere } => Step::Wait { why, elsewhere },
+        Decision::Wait { why, cluster_exists: elsewhere } => {
+            BootstrapStep::Wait { why, cluster_exists: elsewhere }
+        }
     }
 }
 
 #[derive(Debug, PartialEq)]
 enum Decision {
-    Found,
+    Bootstrap,
     Join { lineage: Lineage, operators: [u8; 32], addresses: Vec<String> },
-    Wait { why: String, elsewhere: bool },
+    Wait { why: String, cluster_exists: bool },
 }
 
 fn decide(
     name: &str,
-    volume: Volume,
+    volume: VolumeState,
     expects: [u8; 32],
     expected: &BTreeMap<String, String>,
-    heard: &BTreeMap<String, Heard>,
+    reported: &BTreeMap<String, PeerReport>,
 ) -> Decision {
-    let wait = |why: String| Decision::Wait { why, elsewhere: false };
+    let wait = |why: String| Decision::Wait { why, cluster_exists: false };
     // Join an existing cluster even if some peers are unreachable.
     let mut closed = None;
     let (mut open, mut addresses) = (None, Vec::new());
-    for (other, heard) in heard {
-        match heard {
-            Heard::Said(Stage::Member { lineage, admits: Some(operators), .. }) => {
+    for (other, reported) in reported {
+        match reported {
+            PeerReport::Responded(BootstrapStage::Member {
+                lineage,
+                admits: Some(operators),
+                ..
+            }) => {
                 let of = *open.get_or_insert((*lineage, *operators));
                 if of.0 == *lineage {
                     addresses.extend(expected.get(other).cloned());
                 }
             }
-            Heard::Said(Stage::Member { admits: None, .. }) => closed = Some(other),
-            Heard::Said(Stage::Empty { .. } | Stage::Returning) | Heard::Nothing(_) => {}
+            PeerReport::Responded(BootstrapStage::Member { admits: None, .. }) => {
+                closed = Some(other)
+            }
+            PeerReport::Responded(BootstrapStage::Empty { .. } | BootstrapStage::Returning)
+            | PeerReport::Unknown(_) => {}
         }
     }
     if let Some((lineage, operators)) = open {
@@ -123,43 +132,46 @@ fn decide(
              member was removed manually, its operators changed, or it was restored): join by \
              hand, or have an operator run `strongroom init --renew-grant` there"
         );
-        return Decision::Wait { why, elsewhere: true };
+        return Decision::Wait { why, cluster_exists: true };
     }
     if !expected.contains_key(name) {
         return wait(format!("{name} is not among the members that its own configuration expects"));
     }
-    if volume == Volume::Returning {
+    if volume == VolumeState::Returning {
         return wait("this volume belonged to a cluster, and none of its members answers".into());
     }
     for other in expected.keys().filter(|other| *other != name) {
-        match heard.get(other) {
+        match reported.get(other) {
             // Two nodes configured with the same name could each bootstrap a cluster.
-            Some(Heard::Said(Stage::Empty { name, .. })) if name != other => {
+            Some(PeerReport::Responded(BootstrapStage::Empty { name, .. })) if name != other => {
                 return wait(format!(
                     "the node at the address of {other} has a configuration that names it {name}"
                 ));
             }
-            Some(Heard::Said(Stage::Empty { expects: theirs, .. })) if *theirs == expects => {}
-            Some(Heard::Said(Stage::Empty { .. })) => {
+            Some(PeerReport::Responded(BootstrapStage::Empty { expects: theirs, .. }))
+                if *theirs == expects => {}
+            Some(PeerReport::Responded(BootstrapStage::Empty { .. })) => {
                 return wait(format!(
                     "{other} is configured for other members than this node, or for other operators"
                 ));
             }
-            Some(Heard::Said(Stage::Returning)) => {
+            Some(PeerReport::Responded(BootstrapStage::Returning)) => {
                 return wait(format!(
                     "the volume of {other} belonged to a cluster, so no new cluster will be \
                      bootstrapped"
                 ));
             }
-            Some(Heard::Said(Stage::Member { .. })) => unreachable!("looked at above"),
-            Some(Heard::Nothing(why)) => {
+            Some(PeerReport::Responded(BootstrapStage::Member { .. })) => {
+                unreachable!("looked at above")
+            }
+            Some(PeerReport::Unknown(why)) => {
                 return wait(format!("{other} has not confirmed yet that it is empty: {why}"));
             }
             None => return wait(format!("{other} was not asked")),
         }
     }
     match expected.keys().next() {
-        Some(lowest) if lowest == name => Decision::Found,
+        Some(lowest) if lowest == name => Decision::Bootstrap,
         Some(lowest) => wait(format!("waiting for {lowest} to bootstrap the cluster")),
         None => wait("the configuration lists no expected members".into()),
     }
@@ -180,31 +192,32 @@ mod tests {
     /// - `r`: the volume once belonged to a cluster
     /// - `m`, `c`: member of a cluster with (`m`) or without (`c`) automatic admission
     /// - `-`: unreachable
-    fn decided(name: &str, volume: Volume, others: &str) -> Decision {
+    fn decided(name: &str, volume: VolumeState, others: &str) -> Decision {
         let names = ["n1", "n2", "n3"];
         let expected: BTreeMap<_, _> =
             names.iter().map(|name| ((*name).to_owned(), format!("{name}:8444"))).collect();
         let others = names.iter().filter(|other| **other != name).zip(others.chars());
-        let heard = others.map(|(other, mark)| {
-            let member = |admits| Stage::Member { lineage: LINEAGE, admits, removed_you: false };
-            let empty = |name: &str, expects| Stage::Empty { name: name.into(), expects };
-            let heard = match mark {
-                'e' => Heard::Said(empty(other, EXPECTS)),
-                'x' => Heard::Said(empty(other, [9; 32])),
-                '1' => Heard::Said(empty("n1", EXPECTS)),
-                'r' => Heard::Said(Stage::Returning),
-                'm' => Heard::Said(member(Some([3; 32]))),
-                'c' => Heard::Said(member(None)),
-                _ => Heard::Nothing("silent".into()),
+        let reported = others.map(|(other, mark)| {
+            let member =
+                |admits| BootstrapStage::Member { lineage: LINEAGE, admits, removed_you: false };
+            let empty = |name: &str, expects| BootstrapStage::Empty { name: name.into(), expects };
+            let reported = match mark {
+                'e' => PeerReport::Responded(empty(other, EXPECTS)),
+                'x' => PeerReport::Responded(empty(other, [9; 32])),
+                '1' => PeerReport::Responded(empty("n1", EXPECTS)),
+                'r' => PeerReport::Responded(BootstrapStage::Returning),
+                'm' => PeerReport::Responded(member(Some([3; 32]))),
+                'c' => PeerReport::Responded(member(None)),
+                _ => PeerReport::Unknown("silent".into()),
             };
-            ((*other).to_owned(), heard)
+            ((*other).to_owned(), reported)
         });
-        decide(name, volume, EXPECTS, &expected, &heard.collect())
+        decide(name, volume, EXPECTS, &expected, &reported.collect())
     }
 
     #[test]
-    fn the_lowest_founds_when_every_other_is_empty() {
-        use Volume::{Empty, Returning};
+    fn lowest_name_bootstraps_when_all_others_are_empty() {
+        use VolumeState::{Empty, Returning};
         for (name, volume, others, founds) in [
             ("n1", Empty, "ee", true),
             ("n2", Empty, "ee", false),
@@ -219,7 +232,7 @@ mod tests {
         ] {
             let decision = decided(name, volume, others);
             assert_eq!(
-                decision == Decision::Found,
+                decision == Decision::Bootstrap,
                 founds,
                 "{name} {volume:?} {others}: {decision:?}"
             );
@@ -230,16 +243,16 @@ mod tests {
     fn a_cluster_that_admits_is_joined_whatever_the_others_say() {
         let addresses = |of: &[&str]| of.iter().map(|name| format!("{name}:8444")).collect();
         for (name, volume, others, of) in [
-            ("n1", Volume::Empty, "m-", &["n2"][..]),
-            ("n1", Volume::Empty, "me", &["n2"]),
-            ("n2", Volume::Returning, "mm", &["n1", "n3"]),
-            ("n3", Volume::Empty, "cm", &["n2"]),
+            ("n1", VolumeState::Empty, "m-", &["n2"][..]),
+            ("n1", VolumeState::Empty, "me", &["n2"]),
+            ("n2", VolumeState::Returning, "mm", &["n1", "n3"]),
+            ("n3", VolumeState::Empty, "cm", &["n2"]),
         ] {
             let join =
                 Decision::Join { lineage: LINEAGE, operators: [3; 32], addresses: addresses(of) };
             assert_eq!(decided(name, volume, others), join, "{name} {others}");
         }
-        let closed = decided("n1", Volume::Empty, "ce");
-        assert!(matches!(closed, Decision::Wait { elsewhere: true, .. }), "{closed:?}");
+        let closed = decided("n1", VolumeState::Empty, "ce");
+        assert!(matches!(closed, Decision::Wait { cluster_exists: true, .. }), "{closed:?}");
     }
 }

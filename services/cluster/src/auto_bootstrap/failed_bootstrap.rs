@@ -5,16 +5,16 @@
 
 use std::collections::BTreeSet;
 
-use model::{Broken, Records, view};
+use model::{Records, StateReadError, view};
 use model_types::{Namespace, NodeId};
 
 /// Returns whether the state is safe to discard: it has no user data and was not bootstrapped
 /// manually.
-pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, Broken> {
+pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, StateReadError> {
     if view::cluster(records)?.is_none() {
         return Ok(true);
     }
-    let unused = view::founding(records)?.is_some_and(|founding| !founding.used);
+    let unused = view::bootstrap_record(records)?.is_some_and(|founding| !founding.used);
     // System keys, which the cluster creates for itself, do not count as user data.
     let own = view::keys(records, &Namespace::system(), None, usize::MAX)?.len();
     Ok(unused && view::count_keys(records, None, own + 1)?.0 == own)
@@ -23,7 +23,7 @@ pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, Broken> {
 /// Returns whether the quorum was lost before all expected members became voters. An empty voter
 /// set also counts, because the leader was then lost before it replicated the membership to this
 /// node.
-pub(crate) fn is_lost(
+pub(crate) fn is_quorum_lost(
     halves: &[BTreeSet<NodeId>],
     expected: usize,
     empty: &BTreeSet<NodeId>,
@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_founding_is_given_up_when_its_quorum_is_gone_before_all_belonged_to_it() {
+    fn bootstrap_is_abandoned_if_quorum_is_lost_before_all_members_join() {
         let nodes = |ids: &[u64]| ids.iter().copied().map(NodeId).collect::<BTreeSet<_>>();
         for (halves, empty, lost) in [
             (vec![nodes(&[1])], &[1][..], true),
@@ -57,7 +57,7 @@ mod tests {
             (vec![nodes(&[1, 2, 3])], &[1, 2], false),
         ] {
             let empty = nodes(empty);
-            assert_eq!(is_lost(&halves, 3, &empty), lost, "{halves:?} without {empty:?}");
+            assert_eq!(is_quorum_lost(&halves, 3, &empty), lost, "{halves:?} without {empty:?}");
         }
     }
 }

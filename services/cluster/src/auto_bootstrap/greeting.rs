@@ -6,24 +6,26 @@
 
 use std::sync::Arc;
 
-use pipeline::NoEntropy;
+use pipeline::EntropyError;
 use thiserror::Error;
 use tokio::time::Instant;
-use transport::{BoxFuture, Bytes, CallError, Caller, Incoming, Lane, Peers, Refusal, Service};
+use transport::{
+    BoxFuture, Bytes, CallError, Channel, PeerCaller, PeerRejection, Peers, Service, UploadBody,
+};
 
-use super::admission::Unattended;
-use super::config::Installation;
-use crate::protocol::{Greeted, Greeting, JoinAnswer, JoinRequest, Stage};
+use super::admission::AutoAdmission;
+use super::config::AutoBootstrap;
+use crate::protocol::{BootstrapStage, Greeting, GreetingResponse, JoinRequest, JoinResponse};
 
 /// Why a peer's bootstrap stage could not be determined.
 #[derive(Debug, Error)]
-pub(crate) enum Unheard {
+pub(crate) enum GreetingError {
     #[error(transparent)]
     Call(#[from] CallError),
     #[error(transparent)]
-    Random(#[from] NoEntropy),
+    Random(#[from] EntropyError),
     #[error(transparent)]
-    Malformed(#[from] trust::Undecodable),
+    Malformed(#[from] trust::RecordDecodeError),
     #[error("it has another shared secret")]
     OtherSecret,
     #[error("{0}")]
@@ -36,134 +38,149 @@ pub(crate) enum Unheard {
 pub(crate) async fn greet(
     peers: &Peers,
     own_spki: &[u8],
-    installation: &Installation,
+    auto_bootstrap: &AutoBootstrap,
     address: &str,
     deadline: Instant,
-) -> Result<Stage, Unheard> {
-    let server = peers.introduce(address, deadline).await?;
-    let nonce = installation.seams().id()?;
+) -> Result<BootstrapStage, GreetingError> {
+    let server = peers.connect_for_join(address, deadline).await?;
+    let nonce = auto_bootstrap.seams().random_id()?;
     let theirs = &server.server_spki;
-    let tag = installation.tag(&[b"greeting", own_spki, theirs, &nonce]);
+    let tag = auto_bootstrap.tag(&[b"greeting", own_spki, theirs, &nonce]);
     let request = JoinRequest::Greet(Box::new(Greeting { nonce, tag }));
     let answer = server.call(Bytes::from(trust::encode(&request)), deadline).await?;
     match trust::decode(&answer)? {
-        JoinAnswer::Greeted(greeted) => {
-            let Greeted { stage, tag } = *greeted;
-            let expected = answered(installation, theirs, own_spki, &nonce, &stage);
+        JoinResponse::Greeted(greeted) => {
+            let GreetingResponse { stage, tag } = *greeted;
+            let expected = response_tag(auto_bootstrap, theirs, own_spki, &nonce, &stage);
             let same = crypto::digest::equal(&tag, &expected);
-            if same { Ok(stage) } else { Err(Unheard::OtherSecret) }
+            if same { Ok(stage) } else { Err(GreetingError::OtherSecret) }
         }
-        JoinAnswer::Unavailable(why) | JoinAnswer::Refused(why) => Err(Unheard::Refused(why)),
-        JoinAnswer::Presence { .. }
-        | JoinAnswer::Pending { .. }
-        | JoinAnswer::Admitted(_)
-        | JoinAnswer::Introduced
-        | JoinAnswer::Format { .. }
-        | JoinAnswer::Challenge(_)
-        | JoinAnswer::Grantable { .. }
-        | JoinAnswer::Delegate(_)
-        | JoinAnswer::Process(_)
-        | JoinAnswer::Operators { .. } => Err(Unheard::Unexpected),
+        JoinResponse::Unavailable(why) | JoinResponse::Refused(why) => {
+            Err(GreetingError::Refused(why))
+        }
+        JoinResponse::Identity { .. }
+        | JoinResponse::Pending { .. }
+        | JoinResponse::Admitted(_)
+        | JoinResponse::Introduced
+        | JoinResponse::Format { .. }
+        | JoinResponse::Challenge(_)
+        | JoinResponse::Grantable { .. }
+        | JoinResponse::Delegate(_)
+        | JoinResponse::Process(_)
+        | JoinResponse::Operators { .. } => Err(GreetingError::Unexpected),
     }
 }
 
 /// Verifies the greeting's MAC and returns `stage` in an authenticated response.
 fn answer(
-    installation: &Installation,
+    auto_bootstrap: &AutoBootstrap,
     own_spki: &[u8],
-    asker: &[u8],
+    client_spki: &[u8],
     greeting: &Greeting,
-    stage: Stage,
-) -> Result<JoinAnswer, Refusal> {
+    stage: BootstrapStage,
+) -> Result<JoinResponse, PeerRejection> {
     let Greeting { nonce, tag } = greeting;
-    let expected = installation.tag(&[b"greeting", asker, own_spki, nonce]);
+    let expected = auto_bootstrap.tag(&[b"greeting", client_spki, own_spki, nonce]);
     if !crypto::digest::equal(tag, &expected) {
-        return Err(Refusal::Denied("it has another shared secret".into()));
+        return Err(PeerRejection::Denied("it has another shared secret".into()));
     }
-    let tag = answered(installation, own_spki, asker, nonce, &stage);
-    Ok(JoinAnswer::Greeted(Box::new(Greeted { stage, tag })))
+    let tag = response_tag(auto_bootstrap, own_spki, client_spki, nonce, &stage);
+    Ok(JoinResponse::Greeted(Box::new(GreetingResponse { stage, tag })))
 }
 
-fn answered(
-    installation: &Installation,
+fn response_tag(
+    auto_bootstrap: &AutoBootstrap,
     by: &[u8],
     to: &[u8],
     nonce: &[u8],
-    stage: &Stage,
+    stage: &BootstrapStage,
 ) -> [u8; 32] {
-    installation.tag(&[b"greeted", by, to, nonce, &trust::encode(stage)])
+    auto_bootstrap.tag(&[b"greeted", by, to, nonce, &trust::encode(stage)])
 }
 
 /// The peer service of a node that has no cluster yet. It handles only auto-bootstrap greetings.
 #[derive(Debug)]
-pub struct Candidate {
+pub struct GreetingServer {
     name: String,
-    installation: Arc<Installation>,
+    installation: Arc<AutoBootstrap>,
     own_spki: Vec<u8>,
     /// Whether this node's volume once belonged to a cluster.
     returning: bool,
 }
 
-impl Candidate {
+impl GreetingServer {
     pub fn new(
         name: String,
-        installation: Arc<Installation>,
+        auto_bootstrap: Arc<AutoBootstrap>,
         own_spki: Vec<u8>,
         returning: bool,
     ) -> Self {
-        Self { name, installation, own_spki, returning }
+        Self { name, installation: auto_bootstrap, own_spki, returning }
     }
 
-    fn greeted(&self, from: Caller, lane: Lane, request: &[u8]) -> Result<Bytes, Refusal> {
-        let (Lane::Join, Caller::Stranger { spki }) = (lane, from) else {
-            return Err(Refusal::Unavailable("it belongs to no cluster yet".into()));
+    fn handle_greeting(
+        &self,
+        from: PeerCaller,
+        lane: Channel,
+        request: &[u8],
+    ) -> Result<Bytes, PeerRejection> {
+        let (Channel::Join, PeerCaller::NonMember { spki }) = (lane, from) else {
+            return Err(PeerRejection::Unavailable("it belongs to no cluster yet".into()));
         };
         let request: JoinRequest =
-            trust::decode(request).map_err(|error| Refusal::Invalid(error.to_string()))?;
+            trust::decode(request).map_err(|error| PeerRejection::Invalid(error.to_string()))?;
         let JoinRequest::Greet(greeting) = request else {
-            return Err(Refusal::Unavailable("it belongs to no cluster yet".into()));
+            return Err(PeerRejection::Unavailable("it belongs to no cluster yet".into()));
         };
         let stage = if self.returning {
-            Stage::Returning
+            BootstrapStage::Returning
         } else {
-            Stage::Empty { name: self.name.clone(), expects: self.installation.expects() }
+            BootstrapStage::Empty {
+                name: self.name.clone(),
+                expects: self.installation.config_digest(),
+            }
         };
         let answer = answer(&self.installation, &self.own_spki, &spki, &greeting, stage)?;
         Ok(Bytes::from(trust::encode(&answer)))
     }
 }
 
-impl Service for Candidate {
+impl Service for GreetingServer {
     fn call(
         &self,
-        from: Caller,
-        lane: Lane,
+        from: PeerCaller,
+        lane: Channel,
         request: Bytes,
-    ) -> BoxFuture<'_, Result<Bytes, Refusal>> {
-        Box::pin(async move { self.greeted(from, lane, &request) })
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
+        Box::pin(async move { self.handle_greeting(from, lane, &request) })
     }
 
-    fn receive(&self, _: u64, _: Bytes, _: Incoming) -> BoxFuture<'_, Result<Bytes, Refusal>> {
-        Box::pin(async { Err(Refusal::Unavailable("it belongs to no cluster yet".into())) })
+    fn receive(
+        &self,
+        _: u64,
+        _: Bytes,
+        _: UploadBody,
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
+        Box::pin(async { Err(PeerRejection::Unavailable("it belongs to no cluster yet".into())) })
     }
 }
 
 /// Handles an auto-bootstrap greeting on a node that is already a cluster member.
-pub(crate) fn greeted(
-    unattended: &Unattended,
-    asker: &[u8],
+pub(crate) fn handle_greeting(
+    auto_admission: &AutoAdmission,
+    client_spki: &[u8],
     greeting: &Greeting,
-) -> Result<JoinAnswer, Refusal> {
-    let installation = unattended
-        .installation()
-        .ok_or_else(|| Refusal::Denied("its cluster does not admit nodes automatically".into()))?;
-    let unavailable = |error: pipeline::Error| Refusal::Unavailable(error.to_string());
-    let admits = unattended.admits().map_err(unavailable)?;
-    let removed_you = unattended.was_removed(asker).map_err(unavailable)?;
-    let own = unattended.own_identity();
-    let own = own.ok_or_else(|| {
-        Refusal::Unavailable("it has not loaded its own member record yet".into())
+) -> Result<JoinResponse, PeerRejection> {
+    let auto_bootstrap = auto_admission.config().ok_or_else(|| {
+        PeerRejection::Denied("its cluster does not admit nodes automatically".into())
     })?;
-    let stage = Stage::Member { lineage: unattended.lineage(), admits, removed_you };
-    answer(installation, &own, asker, greeting, stage)
+    let unavailable = |error: pipeline::Error| PeerRejection::Unavailable(error.to_string());
+    let admits = auto_admission.active_operators_digest().map_err(unavailable)?;
+    let removed_you = auto_admission.was_removed(client_spki).map_err(unavailable)?;
+    let own = auto_admission.own_identity();
+    let own = own.ok_or_else(|| {
+        PeerRejection::Unavailable("it has not loaded its own member record yet".into())
+    })?;
+    let stage = BootstrapStage::Member { lineage: auto_admission.lineage(), admits, removed_you };
+    answer(auto_bootstrap, &own, client_spki, greeting, stage)
 }

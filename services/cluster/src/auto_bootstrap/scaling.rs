@@ -7,45 +7,45 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use model::{Member, SetStanding, Standing, view};
+use model::{Member, MembershipState, SetStanding, view};
 use model_types::{NodeId, TokenId};
 use pipeline::Error;
 use tokio::time::Instant;
 use trust::{GrantStatement, Signature, Voucher};
 
-use super::admission::Unattended;
+use super::admission::AutoAdmission;
 use crate::handles::Handles;
-use crate::membership::members::{Loss, loses};
-use crate::peer::client::Messenger;
-use crate::protocol::{Errand, Message, Phase, Reply, ScalingErrand};
-use crate::status::poller::{FAN_OUT, Surveyor};
+use crate::membership::members::{RemovalRisk, removal_risk};
+use crate::peer::client::PeerClient;
+use crate::protocol::{MemberRequest, MemberResponse, PeerRpc, Phase, ScalingRpc};
+use crate::status::poller::{BROADCAST_TIMEOUT, StatusPoller};
 
-const LOOK: Duration = Duration::from_secs(3);
-const PATIENCE: Duration = Duration::from_secs(5);
-const ANSWERS: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
-pub(crate) struct Scaling {
+pub(crate) struct ScaleDown {
     pub(crate) handles: Handles,
-    pub(crate) messenger: Messenger,
-    pub(crate) surveyor: Surveyor,
-    pub(crate) unattended: Unattended,
+    pub(crate) peer_client: PeerClient,
+    pub(crate) status_poller: StatusPoller,
+    pub(crate) auto_admission: AutoAdmission,
 }
 
 /// Why a member can be removed. Unreachable members go first, because removing them restores fault
 /// tolerance.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 enum Absence {
-    Silent,
+    Unreachable,
     Draining,
 }
 
-impl Scaling {
+impl ScaleDown {
     /// Background task that removes members missing from the configuration while this node is the
     /// leader.
-    pub(crate) async fn keep(self) {
+    pub(crate) async fn run(self) {
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             if self.handles.local.is_leader()
                 && let Err(error) = self.remove_unexpected().await
             {
@@ -57,7 +57,7 @@ impl Scaling {
     /// Returns whether auto-bootstrap is configured, so that the configuration determines the
     /// membership.
     pub(crate) fn is_configured(&self) -> bool {
-        self.unattended.installation().is_some()
+        self.auto_admission.config().is_some()
     }
 
     /// Whether this leader is about to remove the node.
@@ -67,11 +67,11 @@ impl Scaling {
 
     async fn remove_unexpected(&self) -> Result<(), Error> {
         for (absence, Member { node, name, .. }) in self.removable().await? {
-            match loses(&self.surveyor.survey().await?.halves, node) {
+            match removal_risk(&self.status_poller.survey().await?.halves, node) {
                 // The member is stopping anyway, so keeping it as a voter would not preserve any
                 // fault tolerance.
-                None | Some(Loss::Margin) => {}
-                Some(why @ (Loss::LastVoter | Loss::Quorum)) => {
+                None | Some(RemovalRisk::FaultTolerance) => {}
+                Some(why @ (RemovalRisk::LastVoter | RemovalRisk::Quorum)) => {
                     tracing::warn!(%node, %why, "cannot remove a member that is no longer in the configuration");
                     continue;
                 }
@@ -79,11 +79,12 @@ impl Scaling {
             // Change the Raft membership first. That may need the member's acknowledgement, and
             // marking it as removed disconnects it.
             if absence == Absence::Draining {
-                let removed = self.handles.replica.remove(node, Instant::now() + PATIENCE).await;
+                let removed =
+                    self.handles.replica.remove(node, Instant::now() + COMMIT_TIMEOUT).await;
                 removed.map_err(|error| Error::WrongState(error.to_string().into()))?;
             }
-            let change = SetStanding { node, standing: Standing::Removed };
-            self.handles.system.commit(change, Instant::now() + PATIENCE).await?;
+            let change = SetStanding { node, standing: MembershipState::Removed };
+            self.handles.system.commit(change, Instant::now() + COMMIT_TIMEOUT).await?;
             tracing::info!(%node, name, "removed a member that is no longer in the configuration");
             // Remove one member per round, so that the next is checked against the new membership.
             break;
@@ -93,13 +94,13 @@ impl Scaling {
 
     /// The members to remove, in order.
     async fn removable(&self) -> Result<Vec<(Absence, Member)>, Error> {
-        let Some(expected) = self.unattended.expected_names() else { return Ok(Vec::new()) };
+        let Some(expected) = self.auto_admission.expected_names() else { return Ok(Vec::new()) };
         let members = self.handles.local.read(|view| view::present_members(view))?;
-        let (total, token) = (members.len(), self.unattended.token());
+        let (total, token) = (members.len(), self.auto_admission.token());
         let unexpected = members.into_iter().filter(|member| {
             member.node != self.handles.local.node_id()
                 && !expected.contains(&member.name)
-                && came_by(token, &member.signatures)
+                && was_admitted_by(token, &member.signatures)
         });
         let checks = unexpected
             .map(|member| async move { Some((self.absence(member.node).await?, member)) });
@@ -107,9 +108,9 @@ impl Scaling {
         if leaving.is_empty() {
             return Ok(leaving);
         }
-        let ask = || Errand::Scaling(ScalingErrand::Expected);
+        let ask = || PeerRpc::Scaling(ScalingRpc::Expected);
         let mut files: Vec<(NodeId, Vec<String>)> =
-            self.messenger.errand_to_others(ask, FAN_OUT).await;
+            self.peer_client.broadcast_rpc(ask, BROADCAST_TIMEOUT).await;
         files.push((self.handles.local.node_id(), expected));
         // Ignore the configuration of departing members: Kubernetes does not update the files of a
         // terminating pod.
@@ -123,16 +124,18 @@ impl Scaling {
     }
 
     async fn absence(&self, node: NodeId) -> Option<Absence> {
-        match self.messenger.call(node, &Message::Status, ANSWERS).await {
-            Ok(Reply::Status(status)) if status.phase == Phase::Draining => Some(Absence::Draining),
+        match self.peer_client.call(node, &MemberRequest::Status, RPC_TIMEOUT).await {
+            Ok(MemberResponse::Status(status)) if status.phase == Phase::Draining => {
+                Some(Absence::Draining)
+            }
             Ok(_) => None,
-            Err(_) => Some(Absence::Silent),
+            Err(_) => Some(Absence::Unreachable),
         }
     }
 }
 
 /// Returns whether a member was admitted under this join token's admission grant.
-fn came_by(token: TokenId, signatures: &[Signature]) -> bool {
+fn was_admitted_by(token: TokenId, signatures: &[Signature]) -> bool {
     signatures.iter().any(|signature| {
         trust::decode::<Voucher>(&signature.bytes)
             .ok()

@@ -7,40 +7,40 @@ use std::time::Duration;
 use crypto::sign::{GRANT, OPERATORS};
 use model::{ClaimFirstToken, ReplaceFirstToken, RotateOperators, view};
 use model_types::{ClusterId, Lineage, NodeId};
-use pipeline::{Error, Minted, mint};
+use pipeline::{Error, MintedToken, mint};
 use tokio::time::Instant;
 use trust::{
-    AdmissionGrant, KitStatement, Operators, OperatorsLink, OperatorsStatement, Pinned, Signature,
-    Statement,
+    AdmissionGrant, KitStatement, MemberStatement, Operators, OperatorsLink, OperatorsStatement,
+    Signature, TrustRoot,
 };
 use zeroize::Zeroizing;
 
-use super::admission::Unattended;
-use super::config::Installation;
+use super::admission::AutoAdmission;
+use super::config::AutoBootstrap;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
-use crate::peer::client::{Leader, Messenger};
-use crate::protocol::{ConditionErrand, Errand, TakeoverErrand};
-use crate::status::poller::FAN_OUT;
+use crate::peer::client::{LeaderLocation, PeerClient};
+use crate::protocol::{ConditionRpc, PeerRpc, TakeoverRpc};
+use crate::status::poller::BROADCAST_TIMEOUT;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_LIMIT: Duration = Duration::from_secs(30);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Lets operators take control of an auto-bootstrapped cluster.
 #[derive(Clone, Debug)]
-pub struct Takeover {
+pub struct OperatorTakeover {
     handles: Handles,
     roster: Arc<Roster>,
-    messenger: Messenger,
-    unattended: Unattended,
+    peer_client: PeerClient,
+    auto_admission: AutoAdmission,
 }
 
 /// The operator and admission status of an auto-bootstrapped cluster.
 #[derive(Clone, Debug)]
-pub struct Stewardship {
+pub struct TakeoverStatus {
     /// Whether the operator key is still the one derived from the shared secret.
-    pub made: bool,
+    pub has_derived_operator: bool,
     pub operators: Operators,
     /// Whether expected members are admitted automatically.
     pub admits: bool,
@@ -50,7 +50,7 @@ pub struct Stewardship {
 
 /// The details that a client needs to connect to the cluster.
 #[derive(Clone, Debug)]
-pub struct Introduction {
+pub struct ConnectionInfo {
     pub node: NodeId,
     pub cluster: ClusterId,
     pub lineage: Lineage,
@@ -63,50 +63,50 @@ pub struct Introduction {
 /// The statements that operators sign to take over the cluster. A field is `None` if it needs no
 /// signature.
 #[derive(Clone, Debug)]
-pub struct Unsigned {
+pub struct TakeoverStatements {
     pub operators: Option<Vec<u8>>,
     pub grant: Option<Vec<u8>>,
 }
 
-/// The operators' concatenated 64-byte signatures over each statement in [`Unsigned`].
+/// The operators' concatenated 64-byte signatures over each statement in [`TakeoverStatements`].
 #[derive(Clone, Debug, Default)]
-pub struct Signed {
+pub struct TakeoverSignatures {
     pub operators: Vec<u8>,
     pub grant: Vec<u8>,
 }
 
-impl Takeover {
+impl OperatorTakeover {
     pub(crate) fn new(
         handles: Handles,
         roster: Arc<Roster>,
-        messenger: Messenger,
-        unattended: Unattended,
+        peer_client: PeerClient,
+        auto_admission: AutoAdmission,
     ) -> Self {
-        Self { handles, roster, messenger, unattended }
+        Self { handles, roster, peer_client, auto_admission }
     }
 
     /// Returns the takeover status, or `None` if the cluster was bootstrapped manually.
-    pub async fn stewardship(&self) -> Result<Option<Stewardship>, Error> {
-        self.messenger.follow(Instant::now() + RETRY_LIMIT).await?;
-        if self.handles.local.read(|view| view::founding(view))?.is_none() {
+    pub async fn status(&self) -> Result<Option<TakeoverStatus>, Error> {
+        self.peer_client.catch_up(Instant::now() + RETRY_LIMIT).await?;
+        if self.handles.local.read(|view| view::bootstrap_record(view))?.is_none() {
             return Ok(None);
         }
         let operators = self.roster.pinned().operators.clone();
-        let of_nobody = |installation: &Installation| {
-            installation.made(self.handles.local.lineage(), &operators)
+        let is_derived = |auto_bootstrap: &AutoBootstrap| {
+            auto_bootstrap.is_derived_operator(self.handles.local.lineage(), &operators)
         };
         let members = self.handles.local.read(|view| view::present_members(view))?;
-        let mut missing = self.unattended.expected_names().unwrap_or_default();
-        let request = || Errand::Condition(ConditionErrand::Settled);
-        let settled = self.messenger.errand_to_others(request, FAN_OUT).await;
+        let mut missing = self.auto_admission.expected_names().unwrap_or_default();
+        let request = || PeerRpc::Condition(ConditionRpc::Settled);
+        let settled = self.peer_client.broadcast_rpc(request, BROADCAST_TIMEOUT).await;
         let serves = |node| node == self.handles.local.node_id() || settled.contains(&(node, true));
         missing.retain(|name| {
             !members.iter().any(|member| member.name == *name && serves(member.node))
         });
-        Ok(Some(Stewardship {
+        Ok(Some(TakeoverStatus {
             missing,
-            made: self.unattended.installation().is_some_and(of_nobody),
-            admits: self.unattended.admits()?.is_some(),
+            has_derived_operator: self.auto_admission.config().is_some_and(is_derived),
+            admits: self.auto_admission.active_operators_digest()?.is_some(),
             operators,
         }))
     }
@@ -114,20 +114,21 @@ impl Takeover {
     /// Issues a new bootstrap token with every role and invalidates the previous one. Fails once
     /// the bootstrap token has been used.
     pub async fn first_token(&self) -> Result<Zeroizing<String>, Error> {
-        across_elections(|| async {
-            let Minted { id, text, digest } = mint(self.handles.local.seams(), "sr", "")?;
-            self.tell_leader(TakeoverErrand::FirstToken { id, digest }).await?;
+        retry_without_leader(|| async {
+            let MintedToken { id, text, digest } =
+                mint(self.handles.local.environment(), "sr", "")?;
+            self.send_to_leader(TakeoverRpc::FirstToken { id, digest }).await?;
             Ok(text)
         })
         .await
     }
 
-    pub fn introduction(&self) -> Result<Introduction, Error> {
+    pub fn connection_info(&self) -> Result<ConnectionInfo, Error> {
         self.handles.local.read(|view| {
             let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
             let mut members = view::present_members(view)?;
             members.sort_by_key(|member| member.node != self.handles.local.node_id());
-            Ok(Introduction {
+            Ok(ConnectionInfo {
                 node: self.handles.local.node_id(),
                 cluster: cluster.id,
                 lineage: cluster.lineage,
@@ -139,12 +140,16 @@ impl Takeover {
 
     /// Returns the statements to sign to make `after` the cluster's operators. `renew` also
     /// re-enables automatic admission.
-    pub async fn prepare(&self, after: Operators, renew: bool) -> Result<Unsigned, Error> {
+    pub async fn prepare(
+        &self,
+        after: Operators,
+        renew: bool,
+    ) -> Result<TakeoverStatements, Error> {
         after.check().map_err(|error| Error::Invalid(error.to_string().into()))?;
         let none = || Error::WrongState("this cluster was bootstrapped manually".into());
-        let Stewardship { made, operators, admits, .. } =
-            self.stewardship().await?.ok_or_else(none)?;
-        let installation = self.unattended.installation().ok_or_else(none)?;
+        let TakeoverStatus { has_derived_operator: made, operators, admits, .. } =
+            self.status().await?.ok_or_else(none)?;
+        let auto_bootstrap = self.auto_admission.config().ok_or_else(none)?;
         let changes = made && operators != after;
         if !changes && !after.keys.iter().all(|key| operators.keys.contains(key)) {
             let why = "that operator key does not belong to any of this cluster's operators";
@@ -152,11 +157,18 @@ impl Takeover {
         }
         let statement = self.handles.local.read(|view| {
             let members = view::present_members(view)?.into_iter();
-            let members = members
-                .map(|member| OperatorsStatement::vouch(Statement::VOUCHED, &member.statement));
-            let kits = view::kits(view)?
-                .into_iter()
-                .map(|kit| OperatorsStatement::vouch(KitStatement::VOUCHED, &kit.statement));
+            let members = members.map(|member| {
+                OperatorsStatement::endorsement_digest(
+                    MemberStatement::ENDORSEMENT_LABEL,
+                    &member.statement,
+                )
+            });
+            let kits = view::kits(view)?.into_iter().map(|kit| {
+                OperatorsStatement::endorsement_digest(
+                    KitStatement::ENDORSEMENT_LABEL,
+                    &kit.statement,
+                )
+            });
             let number = u32::try_from(view::operators_links(view)?.len()).unwrap_or(u32::MAX);
             Ok::<_, Error>(OperatorsStatement {
                 lineage: self.handles.local.lineage(),
@@ -167,24 +179,28 @@ impl Takeover {
             })
         })?;
         let signs_grant = renew || (changes && admits);
-        Ok(Unsigned {
+        Ok(TakeoverStatements {
             operators: changes.then(|| statement.to_bytes()),
             grant: signs_grant
-                .then(|| installation.statement(self.handles.local.lineage()).to_bytes()),
+                .then(|| auto_bootstrap.statement(self.handles.local.lineage()).to_bytes()),
         })
     }
 
-    /// Commits the statements from [`Takeover::prepare`] with the operators' signatures.
-    pub async fn take_over(&self, unsigned: Unsigned, signed: &Signed) -> Result<(), Error> {
+    /// Commits the statements from [`OperatorTakeover::prepare`] with the operators' signatures.
+    pub async fn take_over(
+        &self,
+        unsigned: TakeoverStatements,
+        signed: &TakeoverSignatures,
+    ) -> Result<(), Error> {
         let none = || Error::WrongState("this cluster was bootstrapped manually".into());
-        let installation = self.unattended.installation().ok_or_else(none)?;
+        let auto_bootstrap = self.auto_admission.config().ok_or_else(none)?;
         let mut operators = self.roster.pinned().operators.clone();
         let link = match unsigned.operators {
             None => None,
             Some(statement) => {
                 let read: OperatorsStatement = trust::decode(&statement)
                     .map_err(|error| Error::Invalid(format!("the statement: {error}").into()))?;
-                let made = installation.operator(self.handles.local.lineage());
+                let made = auto_bootstrap.operator(self.handles.local.lineage());
                 let by_made = Signature {
                     by: made.public().0,
                     bytes: made.sign(OPERATORS, &statement).to_vec(),
@@ -192,29 +208,31 @@ impl Takeover {
                 operators = read.after;
                 let keys = &operators.keys;
                 let mut signatures =
-                    trust::attribute(keys, OPERATORS, &statement, &signed.operators);
+                    trust::identify_signers(keys, OPERATORS, &statement, &signed.operators);
                 signatures.push(by_made);
                 Some(OperatorsLink { statement, signatures })
             }
         };
         let grant = unsigned.grant.map(|statement| AdmissionGrant {
-            signatures: trust::attribute(&operators.keys, GRANT, &statement, &signed.grant),
+            signatures: trust::identify_signers(&operators.keys, GRANT, &statement, &signed.grant),
             statement,
         });
-        let request = || TakeoverErrand::TakeOver { link: link.clone(), grant: grant.clone() };
-        across_elections(|| self.tell_leader(request())).await
+        let request = || TakeoverRpc::TakeOver { link: link.clone(), grant: grant.clone() };
+        retry_without_leader(|| self.send_to_leader(request())).await
     }
 
-    async fn tell_leader(&self, errand: TakeoverErrand) -> Result<(), Error> {
-        match self.messenger.leader()? {
-            Leader::Here => self.answer(errand).await,
-            Leader::There(leader) => self.messenger.errand(leader, &Errand::TakeOver(errand)).await,
+    async fn send_to_leader(&self, rpc: TakeoverRpc) -> Result<(), Error> {
+        match self.peer_client.leader()? {
+            LeaderLocation::Local => self.handle(rpc).await,
+            LeaderLocation::Remote(leader) => {
+                self.peer_client.rpc(leader, &PeerRpc::TakeOver(rpc)).await
+            }
         }
     }
 
     /// Handles a takeover RPC on the leader.
-    pub(crate) async fn answer(&self, errand: TakeoverErrand) -> Result<(), Error> {
-        match self.execute(errand).await {
+    pub(crate) async fn handle(&self, rpc: TakeoverRpc) -> Result<(), Error> {
+        match self.execute(rpc).await {
             // Takeover requests are safe to repeat. Report `NotLeader`, the only error that makes
             // the sender retry.
             Err(Error::OutcomeUnknown) => Err(Error::NotLeader { leader: None }),
@@ -222,21 +240,21 @@ impl Takeover {
         }
     }
 
-    async fn execute(&self, errand: TakeoverErrand) -> Result<(), Error> {
-        let until = Instant::now() + PATIENCE;
-        match errand {
-            TakeoverErrand::FirstToken { id, digest } => {
+    async fn execute(&self, rpc: TakeoverRpc) -> Result<(), Error> {
+        let until = Instant::now() + COMMIT_TIMEOUT;
+        match rpc {
+            TakeoverRpc::FirstToken { id, digest } => {
                 self.handles.system.commit(ReplaceFirstToken { id, digest }, until).await?;
             }
-            TakeoverErrand::TakeOver { link, grant } => {
+            TakeoverRpc::TakeOver { link, grant } => {
                 self.handles.replica.barrier(until).await?;
                 let mut pinned = self.roster.pinned().as_ref().clone();
                 let applied = self.handles.local.read(|view| view::operators_links(view))?;
                 if let Some(link) = link.filter(|link| applied.last() != Some(link)) {
-                    let Pinned { lineage, number, operators, .. } = &pinned;
+                    let TrustRoot { lineage, number, operators, .. } = &pinned;
                     trust::verify_link(*lineage, *number, operators, &link)
                         .map_err(|refused| Error::Invalid(refused.to_string().into()))?;
-                    (pinned, _) = pinned.after(std::slice::from_ref(&link));
+                    (pinned, _) = pinned.follow_links(std::slice::from_ref(&link));
                     let change = RotateOperators { link };
                     self.handles.system.commit(change, until).await?;
                     tracing::info!(
@@ -253,23 +271,23 @@ impl Takeover {
 
     async fn renew_grant(
         &self,
-        pinned: &Pinned,
+        pinned: &TrustRoot,
         grant: &AdmissionGrant,
         until: Instant,
     ) -> Result<(), Error> {
-        let installation = self.unattended.installation().ok_or_else(|| {
+        let auto_bootstrap = self.auto_admission.config().ok_or_else(|| {
             Error::Internal("the leader has no [bootstrap] in its configuration".into())
         })?;
         let statement = pinned
             .verify_grant(grant)
             .map_err(|refused| Error::Invalid(format!("the grant: {refused}").into()))?;
-        if statement != installation.statement(pinned.lineage) {
+        if statement != auto_bootstrap.statement(pinned.lineage) {
             return Err(Error::Invalid(
                 "the grant does not match the [bootstrap] configuration".into(),
             ));
         }
-        self.unattended.end_grant(until).await?;
-        let (token, grant) = installation.admit_by(pinned, grant, &statement);
+        self.auto_admission.revoke_grant(until).await?;
+        let (token, grant) = auto_bootstrap.grant_changes(pinned, grant, &statement);
         self.handles.system.commit(token, until).await?;
         self.handles.system.commit(grant, until).await?;
         Ok(())
@@ -280,7 +298,7 @@ impl Takeover {
     pub(crate) async fn claim_first_token(self) {
         loop {
             self.handles.system.first_token_used().await;
-            let until = Instant::now() + PATIENCE;
+            let until = Instant::now() + COMMIT_TIMEOUT;
             // If this fails, the next use of the token triggers a retry.
             if let Err(error) = self.handles.system.commit(ClaimFirstToken, until).await {
                 tracing::debug!(%error, "the first token is not marked as used yet");
@@ -291,7 +309,7 @@ impl Takeover {
 
 /// Retries a request while there is no leader. Elections are likely just after bootstrap, when
 /// hosts are busy.
-async fn across_elections<T, F: Future<Output = Result<T, Error>>>(
+async fn retry_without_leader<T, F: Future<Output = Result<T, Error>>>(
     request: impl Fn() -> F,
 ) -> Result<T, Error> {
     let deadline = Instant::now() + RETRY_LIMIT;
@@ -318,7 +336,7 @@ mod tests {
             let request =
                 || async { if Instant::now() < end { Err(error.clone()) } else { Ok(()) } };
             assert_eq!(
-                across_elections(request).await.is_ok(),
+                retry_without_leader(request).await.is_ok(),
                 succeeds,
                 "{error} for {seconds} s"
             );

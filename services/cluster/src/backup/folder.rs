@@ -9,36 +9,36 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
 use model_types::{Lineage, NodeId, Time};
-use pipeline::Seams;
-use raft_store::backup::{Files, Stream, Writer, publish};
+use pipeline::Environment;
+use raft_store::backup::{FileReader, FileWriter, Files, publish};
 use sha2::{Digest, Sha256};
 
-use crate::protocol::Verified;
+use crate::protocol::VerifiedBackup;
 
-pub(crate) struct Folder<'a> {
+pub(crate) struct BackupFolder<'a> {
     pub(crate) files: &'a dyn Files,
     pub(crate) path: &'a Path,
     pub(crate) lineage: Lineage,
 }
 
-impl Folder<'_> {
+impl BackupFolder<'_> {
     /// Writes a backup to a temporary file, verifies it by reading it back, renames it, and deletes
     /// all but the newest `keep` backups.
     pub(crate) fn add(
         &self,
-        seams: &Seams,
+        seams: &Environment,
         index: u64,
         node: NodeId,
         keep: usize,
-        fill: impl FnOnce(&mut Hashed) -> io::Result<()>,
-    ) -> io::Result<Verified> {
-        let aside = self.path.join(format!(".strongroom-{node}.tmp"));
-        let bytes = self.write(&aside, fill).inspect_err(|_| {
-            let _ = self.files.remove(&aside);
+        fill: impl FnOnce(&mut HashingWriter) -> io::Result<()>,
+    ) -> io::Result<VerifiedBackup> {
+        let temp_path = self.path.join(format!(".strongroom-{node}.tmp"));
+        let bytes = self.write(&temp_path, fill).inspect_err(|_| {
+            let _ = self.files.remove(&temp_path);
         })?;
-        let made = Verified { at: seams.now(), index, bytes };
-        publish(self.files, &aside, &self.path.join(name(self.lineage, &made)))?;
-        let mut all = self.made()?;
+        let made = VerifiedBackup { at: seams.now(), index, bytes };
+        publish(self.files, &temp_path, &self.path.join(name(self.lineage, &made)))?;
+        let mut all = self.list_backups()?;
         all.sort();
         let too_many = all.len().saturating_sub(keep.max(1));
         for (_, path) in all.drain(..too_many) {
@@ -49,15 +49,15 @@ impl Folder<'_> {
 
     pub(super) fn write(
         &self,
-        aside: &Path,
-        fill: impl FnOnce(&mut Hashed) -> io::Result<()>,
+        temp_path: &Path,
+        fill: impl FnOnce(&mut HashingWriter) -> io::Result<()>,
     ) -> io::Result<u64> {
-        let file = Writer::create(self.files, aside)?;
-        let mut target = Hashed { file, hash: Sha256::new(), bytes: 0 };
+        let file = FileWriter::create(self.files, temp_path)?;
+        let mut target = HashingWriter { file, hash: Sha256::new(), bytes: 0 };
         fill(&mut target)?;
-        let Hashed { file, hash, bytes } = target;
+        let HashingWriter { file, hash, bytes } = target;
         file.finish()?;
-        if self.read_back(aside)? != (hash.finalize().into(), bytes) {
+        if self.read_back(temp_path)? != (hash.finalize().into(), bytes) {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 "the data read back differs from the data written",
@@ -67,10 +67,10 @@ impl Folder<'_> {
     }
 
     fn read_back(&self, path: &Path) -> io::Result<([u8; 32], u64)> {
-        let (mut file, mut hash) = (Stream::over(self.files.open(path)?)?, Sha256::new());
+        let (mut file, mut hash) = (FileReader::new(self.files.open(path)?)?, Sha256::new());
         let mut bytes = 0;
         loop {
-            let piece = file.piece()?;
+            let piece = file.read_chunk()?;
             if piece.is_empty() {
                 return Ok((hash.finalize().into(), bytes));
             }
@@ -80,13 +80,13 @@ impl Folder<'_> {
     }
 
     /// Lists the completed backups, in no particular order.
-    pub(crate) fn made(&self) -> io::Result<Vec<(Verified, PathBuf)>> {
+    pub(crate) fn list_backups(&self) -> io::Result<Vec<(VerifiedBackup, PathBuf)>> {
         let mut made = Vec::new();
         for name in self.files.list(self.path)? {
             if let Some((at, index)) = parse(self.lineage, &name) {
                 let path = self.path.join(name);
                 let bytes = self.files.open(&path)?.size()?;
-                made.push((Verified { at, index, bytes }, path));
+                made.push((VerifiedBackup { at, index, bytes }, path));
             }
         }
         Ok(made)
@@ -94,13 +94,13 @@ impl Folder<'_> {
 }
 
 /// A file writer that hashes and counts the bytes of a backup for read-back verification.
-pub(crate) struct Hashed {
-    file: Writer,
+pub(crate) struct HashingWriter {
+    file: FileWriter,
     hash: Sha256,
     bytes: u64,
 }
 
-impl Write for Hashed {
+impl Write for HashingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file.write_all(bytes)?;
         self.hash.update(bytes);
@@ -114,7 +114,7 @@ impl Write for Hashed {
 }
 
 /// Returns the file name `strongroom-<lineage>-<time>-<index>.age`, which sorts chronologically.
-fn name(lineage: Lineage, made: &Verified) -> String {
+fn name(lineage: Lineage, made: &VerifiedBackup) -> String {
     let time = UNIX_EPOCH + Duration::from_millis(made.at.0);
     let time = humantime::format_rfc3339_seconds(time).to_string().replace(['-', ':'], "");
     format!("{}{time}-{:020}.age", prefix(lineage), made.index)
@@ -145,11 +145,11 @@ mod tests {
 
     const LINEAGE: Lineage = Lineage([0xab; 16]);
     const KEEP: usize = 2;
-    const MADE: u64 = 4;
+    const BACKUP_COUNT: u64 = 4;
 
     #[test]
-    fn a_name_says_when_and_what() {
-        let made = Verified { at: Time(1_700_000_000_000), index: 42, bytes: 0 };
+    fn file_name_encodes_lineage_time_and_index() {
+        let made = VerifiedBackup { at: Time(1_700_000_000_000), index: 42, bytes: 0 };
         let name = name(LINEAGE, &made);
         assert_eq!(name, "strongroom-abababab-20231114T221320Z-00000000000000000042.age");
         assert_eq!(parse(LINEAGE, &name), Some((made.at, 42)));
@@ -164,12 +164,12 @@ mod tests {
         (0..300_000 + index).map(|_| u8::try_from(random.below(256)).expect("a byte")).collect()
     }
 
-    fn folder(files: &FaultFiles) -> Folder<'_> {
-        Folder { files, path: Path::new("/backups"), lineage: LINEAGE }
+    fn folder(files: &FaultFiles) -> BackupFolder<'_> {
+        BackupFolder { files, path: Path::new("/backups"), lineage: LINEAGE }
     }
 
-    fn add(files: &FaultFiles, index: u64, content: &[u8]) -> io::Result<Verified> {
-        let seams = Seams::system();
+    fn add(files: &FaultFiles, index: u64, content: &[u8]) -> io::Result<VerifiedBackup> {
+        let seams = Environment::system();
         folder(files).add(&seams, index, NodeId(1), KEEP, |target| target.write_all(content))
     }
 
@@ -182,12 +182,12 @@ mod tests {
     }
 
     /// Asserts that every backup in the folder is complete, and returns their indexes.
-    fn whole(files: &FaultFiles, contents: &[Vec<u8>]) -> Vec<u64> {
+    fn verify_backups(files: &FaultFiles, contents: &[Vec<u8>]) -> Vec<u64> {
         let mut found = Vec::new();
-        for (made, path) in folder(files).made().expect("it is listed") {
+        for (made, path) in folder(files).list_backups().expect("it is listed") {
             let mut bytes = Vec::new();
             let file = files.open(&path).expect("it opens");
-            Stream::over(file).unwrap().read_to_end(&mut bytes).expect("it reads");
+            FileReader::new(file).unwrap().read_to_end(&mut bytes).expect("it reads");
             let written = &contents[usize::try_from(made.index).expect("few") - 1];
             assert!(bytes == *written, "{} is not whole", path.display());
             found.push(made.index);
@@ -204,12 +204,16 @@ mod tests {
     }
 
     #[test]
-    fn what_bears_a_finished_name_is_whole_after_a_crash_anywhere() {
-        let contents: Vec<_> = (1..=MADE).map(content).collect();
+    fn published_backups_are_complete_after_any_crash() {
+        let contents: Vec<_> = (1..=BACKUP_COUNT).map(content).collect();
         let files = empty();
         let before = files.operations();
-        assert_eq!(make(&files, &contents), MADE);
-        assert_eq!(whole(&files, &contents), [MADE - 1, MADE], "the older ones have gone");
+        assert_eq!(make(&files, &contents), BACKUP_COUNT);
+        assert_eq!(
+            verify_backups(&files, &contents),
+            [BACKUP_COUNT - 1, BACKUP_COUNT],
+            "the older ones have gone"
+        );
         let after = files.operations();
         assert!(after - before > 20, "{before} to {after}: the crashes are few");
         for crash in before..after {
@@ -218,16 +222,16 @@ mod tests {
                 let files = empty();
                 files.crash_at(crash);
                 let acknowledged = make(&files, &contents);
-                assert!(acknowledged < MADE);
+                assert!(acknowledged < BACKUP_COUNT);
                 let files = files.after_crash(unsynced);
-                let found = whole(&files, &contents);
+                let found = verify_backups(&files, &contents);
                 let context =
                     format!("crash at {crash}, {unsynced:?}: {found:?} of {acknowledged}");
                 assert!(found.contains(&acknowledged) || acknowledged == 0, "{context}");
                 assert!(found.len() as u64 >= acknowledged.min(KEEP as u64), "{context}");
                 // A temporary file left by the crash must not block the next backup.
-                add(&files, MADE, &contents[3]).expect("the next one is made");
-                assert!(whole(&files, &contents).contains(&MADE), "{context}");
+                add(&files, BACKUP_COUNT, &contents[3]).expect("the next one is made");
+                assert!(verify_backups(&files, &contents).contains(&BACKUP_COUNT), "{context}");
             }
         }
     }

@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use crypto::backup::{Encrypting, Recipient};
+use crypto::backup::{EncryptingWriter, Recipient};
 use model_types::{NodeId, Time};
 use pipeline::Error;
 use raft_store::archive;
@@ -24,26 +24,26 @@ use raft_store::backup::RealFiles;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::folder::{Folder, Hashed};
-use super::stream::{BUILD, Backups, not_exported};
+use super::folder::{BackupFolder, HashingWriter};
+use super::stream::{BackupService, SNAPSHOT_TIMEOUT, export_error};
 use crate::handles::Handles;
 use crate::lock::lock;
 use crate::metrics::{BACKUP_FAILURES, BACKUP_INTERVAL, BACKUP_LAST_VERIFIED, BACKUP_SECONDS};
-use crate::peer::client::Messenger;
-use crate::protocol::{BackupStatus, Message, Reply, Verified};
-use crate::status::condition::{Condition, Setting};
-use crate::status::poller::FAN_OUT;
+use crate::peer::client::PeerClient;
+use crate::protocol::{BackupStatus, MemberRequest, MemberResponse, VerifiedBackup};
+use crate::status::condition::{NodeCondition, WarningKind};
+use crate::status::poller::BROADCAST_TIMEOUT;
 
-const LOOK: Duration = Duration::from_secs(2);
-const CATCH_UP: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// A failed backup is retried after a tenth of the backup interval, capped at this delay.
-const RETRY_MAX: Duration = Duration::from_mins(10);
+const MAX_RETRY_DELAY: Duration = Duration::from_mins(10);
 
 type Fill<'a> = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + 'a>;
 
 /// A node's configuration for scheduled backups.
 #[derive(Clone, Debug)]
-pub struct Schedule {
+pub struct BackupSchedule {
     pub interval: Duration,
     /// The destination folder. It is never created automatically, because a missing mount would
     /// send backups to the wrong disk.
@@ -58,7 +58,7 @@ pub struct Schedule {
 /// The status of scheduled backups across the cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct BackupView {
-    pub last: Option<(NodeId, Verified)>,
+    pub last: Option<(NodeId, VerifiedBackup)>,
     pub running: Option<NodeId>,
     /// The most recent failure, unless a backup has succeeded since.
     pub failed: Option<(NodeId, String)>,
@@ -71,29 +71,29 @@ pub(crate) struct ScheduledBackups(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     handles: Handles,
-    messenger: Messenger,
-    condition: Condition,
-    backups: Backups,
-    schedule: OnceLock<Schedule>,
+    peer_client: PeerClient,
+    condition: NodeCondition,
+    backups: BackupService,
+    schedule: OnceLock<BackupSchedule>,
     status: Mutex<BackupStatus>,
 }
 
 impl ScheduledBackups {
     pub(crate) fn new(
         handles: Handles,
-        messenger: Messenger,
-        condition: Condition,
-        backups: Backups,
+        peer_client: PeerClient,
+        condition: NodeCondition,
+        backups: BackupService,
     ) -> Self {
         let (schedule, status) = (OnceLock::new(), Mutex::default());
-        Self(Arc::new(Inner { handles, messenger, condition, backups, schedule, status }))
+        Self(Arc::new(Inner { handles, peer_client, condition, backups, schedule, status }))
     }
 
     /// Sets the backup schedule. Call this once, before the background tasks start.
-    pub(crate) fn configure(&self, schedule: Schedule) {
+    pub(crate) fn configure(&self, schedule: BackupSchedule) {
         let lineage = self.0.handles.local.lineage();
-        let folder = Folder { files: &RealFiles, path: &schedule.folder, lineage };
-        let made = folder.made().unwrap_or_default();
+        let folder = BackupFolder { files: &RealFiles, path: &schedule.folder, lineage };
+        let made = folder.list_backups().unwrap_or_default();
         let last = made.into_iter().map(|(verified, _)| verified).max();
         {
             let mut status = lock(&self.0.status);
@@ -106,11 +106,11 @@ impl ScheduledBackups {
     }
 
     /// Background task that triggers due backups while this node is the leader.
-    pub(crate) async fn keep(self) {
+    pub(crate) async fn run(self) {
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             if self.0.handles.local.is_leader() && !self.0.condition.is_draining() {
-                self.have_made().await;
+                self.trigger_if_due().await;
             }
         }
     }
@@ -125,8 +125,8 @@ impl ScheduledBackups {
             // Read asynchronously, so that a hung network share does not block other tasks.
             let looked = tokio::fs::read_dir(&folder).await;
             let found = looked.map(drop).map_err(|error| format!("{}: {error}", folder.display()));
-            self.0.condition.warnings().tell(Setting::BackupFolder, found);
-            tokio::time::sleep(LOOK).await;
+            self.0.condition.warnings().report(WarningKind::BackupFolder, found);
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -136,27 +136,35 @@ impl ScheduledBackups {
 
     /// Returns the cluster-wide backup status, or `None` if no node has a backup schedule.
     pub(crate) async fn view(&self) -> Option<BackupView> {
-        let told = self.statuses().await;
-        told.iter().any(|(_, status)| status.interval_ms.is_some()).then(|| view(&told))
+        let statuses = self.statuses().await;
+        statuses.iter().any(|(_, status)| status.interval_ms.is_some()).then(|| view(&statuses))
     }
 
     async fn statuses(&self) -> Vec<(NodeId, BackupStatus)> {
-        let mut told = vec![(self.0.handles.local.node_id(), self.status())];
-        for (node, reply) in self.0.messenger.ask_others(|| Message::BackupStatus, FAN_OUT).await {
-            if let Ok(Reply::BackupStatus(status)) = reply {
-                told.push((node, status));
+        let mut statuses = vec![(self.0.handles.local.node_id(), self.status())];
+        for (node, reply) in
+            self.0.peer_client.broadcast(|| MemberRequest::BackupStatus, BROADCAST_TIMEOUT).await
+        {
+            if let Ok(MemberResponse::BackupStatus(status)) = reply {
+                statuses.push((node, status));
             }
         }
-        told
+        statuses
     }
 
-    async fn have_made(&self) {
-        let (told, me) = (self.statuses().await, self.0.handles.local.node_id());
-        let Some(node) = next(self.0.handles.local.now(), me, &told) else { return };
+    async fn trigger_if_due(&self) {
+        let (statuses, me) = (self.statuses().await, self.0.handles.local.node_id());
+        let Some(node) = select_backup_node(self.0.handles.local.now(), me, &statuses) else {
+            return;
+        };
         let begun = if node == me {
             self.begin()
         } else {
-            self.0.messenger.ask(node, Message::MakeBackup, FAN_OUT).await.map(drop)
+            self.0
+                .peer_client
+                .request(node, MemberRequest::MakeBackup, BROADCAST_TIMEOUT)
+                .await
+                .map(drop)
         };
         if let Err(error) = begun {
             tracing::warn!(%node, %error, "failed to start a scheduled backup");
@@ -198,12 +206,12 @@ impl ScheduledBackups {
         Ok(())
     }
 
-    async fn make(&self, schedule: Schedule) -> Result<Verified, Error> {
+    async fn make(&self, schedule: BackupSchedule) -> Result<VerifiedBackup, Error> {
         let _running = self.0.backups.begin()?;
         let began = Instant::now();
-        self.0.messenger.follow(began + CATCH_UP).await?;
-        let export = self.0.handles.replica.export(began + BUILD).await;
-        let export = export.map_err(|error| not_exported(&error))?;
+        self.0.peer_client.catch_up(began + CATCH_UP_TIMEOUT).await?;
+        let export = self.0.handles.replica.export(began + SNAPSHOT_TIMEOUT).await;
+        let export = export.map_err(|error| export_error(&error))?;
         let (handles, condition) = (self.0.handles.clone(), self.0.condition.clone());
         let path = schedule.folder.clone();
         let log =
@@ -211,10 +219,10 @@ impl ScheduledBackups {
         let written = tokio::task::spawn_blocking(move || {
             let (lineage, node, index) =
                 (handles.local.lineage(), handles.local.node_id(), export.index());
-            let folder = Folder { files: &RealFiles, path: &schedule.folder, lineage };
-            let encrypted = |target: &mut Hashed, fill: Fill<'_>| {
-                let target = Stopping { target, stop: || condition.is_draining() };
-                let mut encrypting = Encrypting::start(&schedule.recipients, target)?;
+            let folder = BackupFolder { files: &RealFiles, path: &schedule.folder, lineage };
+            let encrypted = |target: &mut HashingWriter, fill: Fill<'_>| {
+                let target = CancellableWriter { target, stop: || condition.is_draining() };
+                let mut encrypting = EncryptingWriter::start(&schedule.recipients, target)?;
                 fill(&mut encrypting)?;
                 encrypting.finish()?.flush()
             };
@@ -234,9 +242,9 @@ impl ScheduledBackups {
                             )
                         },
                     );
-                    condition.warnings().tell(Setting::BackupAudit, archived);
+                    condition.warnings().report(WarningKind::BackupAudit, archived);
                 }
-                folder.add(handles.local.seams(), index, node, schedule.keep, |target| {
+                folder.add(handles.local.environment(), index, node, schedule.keep, |target| {
                     encrypted(target, Box::new(|mut to| export.copy_to(&mut to).map(drop)))
                 })
             });
@@ -248,36 +256,40 @@ impl ScheduledBackups {
     }
 }
 
-fn publish(last: Option<Verified>) {
+fn publish(last: Option<VerifiedBackup>) {
     #[expect(clippy::cast_precision_loss, reason = "gauges are floats")]
     let seconds = last.map_or(0.0, |last| last.at.0 as f64 / 1000.0);
     BACKUP_LAST_VERIFIED.set(seconds);
 }
 
-fn view(told: &[(NodeId, BackupStatus)]) -> BackupView {
-    let last = told.iter().filter_map(|(node, status)| Some((*node, status.last?)));
+fn view(statuses: &[(NodeId, BackupStatus)]) -> BackupView {
+    let last = statuses.iter().filter_map(|(node, status)| Some((*node, status.last?)));
     let last = last.max_by_key(|(_, last)| *last);
-    let failed = told.iter().filter_map(|(node, status)| {
+    let failed = statuses.iter().filter_map(|(node, status)| {
         let (at, why) = status.failed.as_ref()?;
         (last.is_none_or(|(_, last)| last.at < *at)).then_some((*at, *node, why))
     });
     BackupView {
         last,
-        running: told.iter().find(|(_, status)| status.running).map(|(node, _)| *node),
+        running: statuses.iter().find(|(_, status)| status.running).map(|(node, _)| *node),
         failed: failed.max().map(|(_, node, why)| (node, why.clone())),
     }
 }
 
 /// Selects the node that should take a backup now, or `None` if no backup is due.
-fn next(now: Time, leader: NodeId, told: &[(NodeId, BackupStatus)]) -> Option<NodeId> {
-    if told.iter().any(|(_, status)| status.running) {
+fn select_backup_node(
+    now: Time,
+    leader: NodeId,
+    statuses: &[(NodeId, BackupStatus)],
+) -> Option<NodeId> {
+    if statuses.iter().any(|(_, status)| status.running) {
         return None;
     }
-    let last = told.iter().filter_map(|(_, status)| status.last).max();
-    let failed = told.iter().filter_map(|(_, status)| Some(status.failed.as_ref()?.0)).max();
+    let last = statuses.iter().filter_map(|(_, status)| status.last).max();
+    let failed = statuses.iter().filter_map(|(_, status)| Some(status.failed.as_ref()?.0)).max();
     let due = |(node, status): &(NodeId, BackupStatus)| {
         let interval = status.interval_ms?;
-        let retry = (interval / 10).min(u64::try_from(RETRY_MAX.as_millis()).ok()?);
+        let retry = (interval / 10).min(u64::try_from(MAX_RETRY_DELAY.as_millis()).ok()?);
         let waits = |since: Option<Time>, ms: u64| since.is_some_and(|at| now.0 < at.0 + ms);
         if waits(last.map(|last| last.at), interval) || waits(failed, retry) {
             return None;
@@ -287,16 +299,16 @@ fn next(now: Time, leader: NodeId, told: &[(NodeId, BackupStatus)]) -> Option<No
         let first = (status.failed.is_some(), *node == leader, Reverse(status.last), *node);
         Some((first, *node))
     };
-    told.iter().filter_map(due).min().map(|(_, node)| node)
+    statuses.iter().filter_map(due).min().map(|(_, node)| node)
 }
 
 /// A writer that fails once the node starts shutting down.
-struct Stopping<W, S> {
+struct CancellableWriter<W, S> {
     target: W,
     stop: S,
 }
 
-impl<W: Write, S: Fn() -> bool> Write for Stopping<W, S> {
+impl<W: Write, S: Fn() -> bool> Write for CancellableWriter<W, S> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if (self.stop)() {
             return Err(io::Error::other("this node is shutting down"));
@@ -316,37 +328,45 @@ mod tests {
     const HOUR: u64 = 3_600_000;
 
     fn configured(last: Option<u64>) -> BackupStatus {
-        let last = last.map(|at| Verified { at: Time(at), index: 1, bytes: 1 });
+        let last = last.map(|at| VerifiedBackup { at: Time(at), index: 1, bytes: 1 });
         BackupStatus { interval_ms: Some(HOUR), last, ..BackupStatus::default() }
     }
 
-    fn told(statuses: [BackupStatus; 3]) -> Vec<(NodeId, BackupStatus)> {
+    fn by_node(statuses: [BackupStatus; 3]) -> Vec<(NodeId, BackupStatus)> {
         (1..).map(NodeId).zip(statuses).collect()
     }
 
     #[test]
-    fn one_node_at_a_time_makes_what_is_due() {
+    fn due_backup_is_assigned_to_one_node() {
         let at = |hours: u64| Time(hours * HOUR);
         let leader = NodeId(1);
         let none = BackupStatus::default;
-        let nowhere = told([none(), none(), none()]);
-        assert_eq!(next(at(9), leader, &nowhere), None, "nobody is configured to");
-        let first = told([configured(None), configured(None), configured(None)]);
-        assert_eq!(next(at(9), leader, &first), Some(NodeId(2)), "a follower");
-        let alone = told([configured(None), none(), none()]);
-        assert_eq!(next(at(9), leader, &alone), Some(NodeId(1)), "the leader if need be");
-        let again = told([configured(None), configured(None), configured(Some(8 * HOUR))]);
-        assert_eq!(next(at(9), leader, &again), Some(NodeId(3)), "where the last one is");
-        assert_eq!(next(Time(9 * HOUR - 1), leader, &again), None, "not yet");
+        let nowhere = by_node([none(), none(), none()]);
+        assert_eq!(select_backup_node(at(9), leader, &nowhere), None, "nobody is configured to");
+        let first = by_node([configured(None), configured(None), configured(None)]);
+        assert_eq!(select_backup_node(at(9), leader, &first), Some(NodeId(2)), "a follower");
+        let alone = by_node([configured(None), none(), none()]);
+        assert_eq!(
+            select_backup_node(at(9), leader, &alone),
+            Some(NodeId(1)),
+            "the leader if need be"
+        );
+        let again = by_node([configured(None), configured(None), configured(Some(8 * HOUR))]);
+        assert_eq!(
+            select_backup_node(at(9), leader, &again),
+            Some(NodeId(3)),
+            "where the last one is"
+        );
+        assert_eq!(select_backup_node(Time(9 * HOUR - 1), leader, &again), None, "not yet");
 
         let mut busy = again.clone();
         busy[1].1.running = true;
-        assert_eq!(next(at(9), leader, &busy), None, "one is being made");
+        assert_eq!(select_backup_node(at(9), leader, &busy), None, "one is being made");
         let mut failed = again.clone();
         failed[2].1.failed = Some((at(9), "full".into()));
-        assert_eq!(next(at(9), leader, &failed), None, "a moment after a failure");
+        assert_eq!(select_backup_node(at(9), leader, &failed), None, "a moment after a failure");
         let later = Time(9 * HOUR + HOUR / 10);
-        assert_eq!(next(later, leader, &failed), Some(NodeId(2)), "then another one");
+        assert_eq!(select_backup_node(later, leader, &failed), Some(NodeId(2)), "then another one");
         assert_eq!(view(&failed).failed.map(|(node, _)| node), Some(NodeId(3)));
         assert_eq!(view(&failed).last.map(|(node, _)| node), Some(NodeId(3)));
     }

@@ -10,9 +10,9 @@ use std::io::Write;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crypto::backup::{Encrypting, Recipient};
+use crypto::backup::{EncryptingWriter, Recipient};
 use model_types::limits::BACKUP_RECIPIENTS_MAX;
-use pipeline::{Error, Invocation, MakeBackup};
+use pipeline::{Error, MakeBackup, RequestContext};
 use raft_store::SnapshotError;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -20,60 +20,65 @@ use tokio::time::Instant;
 use transport::Bytes;
 
 use crate::handles::Handles;
-use crate::metrics::{BACKUP_STREAMS, Download};
-use crate::peer::client::Messenger;
-use crate::status::condition::Condition;
+use crate::metrics::{BACKUP_STREAMS, DownloadOutcome};
+use crate::peer::client::PeerClient;
+use crate::status::condition::NodeCondition;
 
 /// The limit on concurrent backups per node. Each backup builds and reads a full snapshot.
-const AT_ONCE: usize = 2;
+const MAX_CONCURRENT_BACKUPS: usize = 2;
 
 /// The time allowed for building a snapshot, which is slow for a large state.
-pub(crate) const BUILD: Duration = Duration::from_mins(10);
+pub(crate) const SNAPSHOT_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The download is aborted if the caller reads nothing for this long.
-const STALL: Duration = Duration::from_mins(1);
+const STALL_TIMEOUT: Duration = Duration::from_mins(1);
 
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+const SEND_RETRY_DELAY: Duration = Duration::from_millis(2);
 
-const PIECE_BYTES: usize = 128 << 10;
-const PIECES: usize = 4;
+const CHUNK_BYTES: usize = 128 << 10;
+const MAX_QUEUED_CHUNKS: usize = 4;
 
 /// Serves backup downloads.
 #[derive(Clone, Debug)]
-pub struct Backups {
+pub struct BackupService {
     handles: Handles,
-    messenger: Messenger,
-    condition: Condition,
+    peer_client: PeerClient,
+    condition: NodeCondition,
     /// Limits the number of concurrent backups.
     running: Arc<Semaphore>,
 }
 
 /// A backup being streamed to a caller.
 #[derive(Debug)]
-pub struct Backup {
+pub struct BackupStream {
     /// The last Raft log index that the backup includes.
     pub index: u64,
     pub bytes: u64,
     /// The encrypted chunks. The backup is incomplete and unusable if the stream yields an error or
     /// ends before `bytes` bytes.
-    pub pieces: mpsc::Receiver<io::Result<Bytes>>,
+    pub chunks: mpsc::Receiver<io::Result<Bytes>>,
 }
 
-impl Backups {
-    pub(crate) fn new(handles: Handles, messenger: Messenger, condition: Condition) -> Self {
-        Self { handles, messenger, condition, running: Arc::new(Semaphore::new(AT_ONCE)) }
+impl BackupService {
+    pub(crate) fn new(handles: Handles, peer_client: PeerClient, condition: NodeCondition) -> Self {
+        Self {
+            handles,
+            peer_client,
+            condition,
+            running: Arc::new(Semaphore::new(MAX_CONCURRENT_BACKUPS)),
+        }
     }
 
     /// Starts a backup encrypted to `recipients`, which are age keys (`age1...`) or raw X25519 keys
     /// in base64.
     pub async fn stream(
         &self,
-        invocation: &Invocation,
+        invocation: &RequestContext,
         recipients: &[String],
-    ) -> Result<Backup, Error> {
+    ) -> Result<BackupStream, Error> {
         // Catch up with the leader first, so that this node can authorize the request against its
         // local state.
-        self.messenger.follow(invocation.deadline).await?;
+        self.peer_client.catch_up(invocation.deadline).await?;
         let by = self
             .handles
             .requests
@@ -82,26 +87,26 @@ impl Backups {
             .principal
             .clone();
         let request_id = invocation.request_id.clone();
-        let recipients = parsed(recipients)?;
-        let place = self.begin()?;
+        let recipients = parse_recipients(recipients)?;
+        let running_permit = self.begin()?;
         let export = self
             .handles
             .replica
-            .export(Instant::now() + BUILD)
+            .export(Instant::now() + SNAPSHOT_TIMEOUT)
             .await
-            .map_err(|error| not_exported(&error))?;
+            .map_err(|error| export_error(&error))?;
 
-        let (sender, pieces) = mpsc::channel(PIECES);
-        let pipe = Pipe {
-            piece: Vec::with_capacity(PIECE_BYTES),
+        let (sender, pieces) = mpsc::channel(MAX_QUEUED_CHUNKS);
+        let pipe = ChunkWriter {
+            piece: Vec::with_capacity(CHUNK_BYTES),
             sender,
             condition: self.condition.clone(),
         };
-        let mut encrypting = Encrypting::start(&recipients, pipe)
+        let mut encrypting = EncryptingWriter::start(&recipients, pipe)
             .map_err(|error| Error::Internal(error.to_string()))?;
         let (index, bytes) = (export.index(), encrypting.length(export.bytes()));
         tokio::task::spawn_blocking(move || {
-            let _place = place;
+            let _place = running_permit;
             let sent = panics::contain(|| {
                 let summary = export.copy_to(&mut encrypting)?;
                 encrypting.finish()?.end()?;
@@ -111,28 +116,31 @@ impl Backups {
                 Ok(summary) => {
                     let digest = summary.digest;
                     tracing::info!(%by, request_id, index, bytes, digest, "a backup was taken");
-                    Download::Whole
+                    DownloadOutcome::Whole
                 }
                 // The caller sees the failure as a truncated response.
                 Err(error) => {
                     tracing::warn!(%by, request_id, index, %error, "a backup was not taken");
-                    Download::Broken
+                    DownloadOutcome::Broken
                 }
             };
             BACKUP_STREAMS[outcome].inc();
         });
-        Ok(Backup { index, bytes, pieces })
+        Ok(BackupStream { index, bytes, chunks: pieces })
     }
 
     /// Reserves capacity for one backup until the returned permit is dropped.
     pub(crate) fn begin(&self) -> Result<OwnedSemaphorePermit, Error> {
-        let full =
-            |_| Error::RateLimited(format!("{AT_ONCE} backups are under way on this node").into());
+        let full = |_| {
+            Error::RateLimited(
+                format!("{MAX_CONCURRENT_BACKUPS} backups are under way on this node").into(),
+            )
+        };
         Arc::clone(&self.running).try_acquire_owned().map_err(full)
     }
 }
 
-pub(crate) fn not_exported(error: &SnapshotError) -> Error {
+pub(crate) fn export_error(error: &SnapshotError) -> Error {
     match error {
         SnapshotError::Stopped => Error::ShuttingDown,
         SnapshotError::StorageFull => Error::StorageFull,
@@ -140,7 +148,7 @@ pub(crate) fn not_exported(error: &SnapshotError) -> Error {
     }
 }
 
-fn parsed(recipients: &[String]) -> Result<Vec<Recipient>, Error> {
+fn parse_recipients(recipients: &[String]) -> Result<Vec<Recipient>, Error> {
     if recipients.is_empty() || recipients.len() > BACKUP_RECIPIENTS_MAX {
         return Err(Error::Invalid(
             format!(
@@ -159,19 +167,19 @@ fn parsed(recipients: &[String]) -> Result<Vec<Recipient>, Error> {
 }
 
 /// A writer that sends its data over a channel in chunks, blocking while the receiver is behind.
-struct Pipe {
+struct ChunkWriter {
     piece: Vec<u8>,
     sender: mpsc::Sender<io::Result<Bytes>>,
-    condition: Condition,
+    condition: NodeCondition,
 }
 
-impl Pipe {
+impl ChunkWriter {
     fn end(mut self) -> io::Result<()> {
-        self.give()
+        self.send_chunk()
     }
 
-    fn give(&mut self) -> io::Result<()> {
-        let piece = std::mem::replace(&mut self.piece, Vec::with_capacity(PIECE_BYTES));
+    fn send_chunk(&mut self) -> io::Result<()> {
+        let piece = std::mem::replace(&mut self.piece, Vec::with_capacity(CHUNK_BYTES));
         let mut piece = Ok(Bytes::from(piece));
         let began = std::time::Instant::now();
         loop {
@@ -183,7 +191,7 @@ impl Pipe {
                         "the caller disconnected",
                     ));
                 }
-                Err(TrySendError::Full(_)) if began.elapsed() > STALL => {
+                Err(TrySendError::Full(_)) if began.elapsed() > STALL_TIMEOUT => {
                     return Err(io::Error::new(
                         io::ErrorKind::TimedOut,
                         "the caller stopped reading",
@@ -196,16 +204,16 @@ impl Pipe {
             }
             // Poll, because the channel has no blocking send with a timeout. This runs on a
             // blocking thread, so sleeping is safe.
-            std::thread::sleep(LOOK_AGAIN);
+            std::thread::sleep(SEND_RETRY_DELAY);
         }
     }
 }
 
-impl Write for Pipe {
+impl Write for ChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.piece.extend_from_slice(bytes);
-        if self.piece.len() >= PIECE_BYTES {
-            self.give()?;
+        if self.piece.len() >= CHUNK_BYTES {
+            self.send_chunk()?;
         }
         Ok(bytes.len())
     }
@@ -220,14 +228,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recipients_are_named_by_their_place_and_never_echoed() {
+    fn invalid_recipient_is_reported_by_index_and_never_echoed() {
         let good = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p".to_owned();
-        assert_eq!(parsed(std::slice::from_ref(&good)).unwrap()[0].to_string(), good);
+        assert_eq!(parse_recipients(std::slice::from_ref(&good)).unwrap()[0].to_string(), good);
         let secret =
             "AGE-SECRET-KEY-1QQPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGP".to_owned();
-        let Err(Error::Invalid(why)) = parsed(&[good.clone(), secret]) else { panic!("refused") };
+        let Err(Error::Invalid(why)) = parse_recipients(&[good.clone(), secret]) else {
+            panic!("refused")
+        };
         assert!(why.contains("recipients[1]") && !why.contains("QQPQ"), "{why}");
-        assert!(parsed(&[]).is_err());
-        assert!(parsed(&vec![good; BACKUP_RECIPIENTS_MAX + 1]).is_err());
+        assert!(parse_recipients(&[]).is_err());
+        assert!(parse_recipients(&vec![good; BACKUP_RECIPIENTS_MAX + 1]).is_err());
     }
 }

@@ -9,31 +9,31 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crypto::SecretBytes;
 use hsm::Slot;
-use model::{Authority, CreateKey, KekEpoch, Traits};
+use model::{Authority, CreateKey, KekEpoch, KeyTraits};
 use model_types::{Algorithm, KeyId, KeyName, Lineage, Namespace, Purpose, Time, Version};
-use pipeline::{NoEntropy, Seams};
+use pipeline::{EntropyError, Environment};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SubjectPublicKeyInfo,
 };
 use rustls_pki_types::PrivatePkcs8KeyDer;
 use thiserror::Error;
-use wrapping::Bound;
+use wrapping::KeyBinding;
 use zeroize::Zeroizing;
 
 /// The name of the CA key in the `_system` namespace.
-const KEY: &str = "authority";
+const KEY_NAME: &str = "authority";
 
-const NAME: &str = "Strongroom cluster CA";
+const COMMON_NAME: &str = "Strongroom cluster CA";
 
 const DAY: Duration = Duration::from_hours(24);
 
-const OWN_DAYS: u32 = 3652;
+const CA_VALIDITY_DAYS: u32 = 3652;
 
 /// The lifetime of a server certificate. It is renewed after two thirds of this time.
-const SERVER_DAYS: u32 = 30;
+const SERVER_VALIDITY_DAYS: u32 = 30;
 
-pub(crate) struct Made {
+pub(crate) struct GeneratedCa {
     /// The name of the CA key in the `_system` namespace.
     name: KeyName,
     description: &'static str,
@@ -44,63 +44,68 @@ pub(crate) struct Made {
 
 /// An error while generating the CA or issuing a certificate.
 #[derive(Debug, Error)]
-pub enum NoAuthority {
+pub enum CaError {
     #[error(transparent)]
     Certificate(#[from] rcgen::Error),
     #[error(transparent)]
-    Random(#[from] NoEntropy),
+    Random(#[from] EntropyError),
     #[error(transparent)]
     Wrapping(#[from] pipeline::Error),
 }
 
 /// Generates a replacement CA. Its subject and key name get a random suffix to distinguish it from
 /// earlier CAs.
-pub(crate) fn make_another(seams: &Seams) -> Result<Made, NoAuthority> {
-    let mark = hex::encode(&seams.id()?[..4]);
+pub(crate) fn generate_next_ca(seams: &Environment) -> Result<GeneratedCa, CaError> {
+    let mark = hex::encode(&seams.random_id()?[..4]);
     let description = "A CA of the cluster for client-facing certificates";
-    make_named(&format!("{NAME} {mark}"), &format!("{KEY}-{mark}"), description, seams.now())
+    generate_named_ca(
+        &format!("{COMMON_NAME} {mark}"),
+        &format!("{KEY_NAME}-{mark}"),
+        description,
+        seams.now(),
+    )
 }
 
-pub(crate) fn make(now: Time) -> Result<Made, NoAuthority> {
-    make_named(NAME, KEY, "The cluster's CA for client-facing certificates", now)
+pub(crate) fn generate_ca(now: Time) -> Result<GeneratedCa, CaError> {
+    generate_named_ca(COMMON_NAME, KEY_NAME, "The cluster's CA for client-facing certificates", now)
 }
 
-fn make_named(
+fn generate_named_ca(
     subject: &str,
     name: &str,
     description: &'static str,
     now: Time,
-) -> Result<Made, NoAuthority> {
+) -> Result<GeneratedCa, CaError> {
     let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let mut params = CertificateParams::default();
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, subject);
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-    (params.not_before, params.not_after) = validity(now, OWN_DAYS);
+    (params.not_before, params.not_after) = validity(now, CA_VALIDITY_DAYS);
     let certificate = params.self_signed(&key)?;
     let bytes = Zeroizing::new(key.serialize_der());
     let key = SecretBytes::from_zeroizing(bytes);
     let name = KeyName::new(name).expect("it is made of letters, digits and a dash");
-    Ok(Made { name, description, key, certificate_pem: certificate.pem() })
+    Ok(GeneratedCa { name, description, key, certificate_pem: certificate.pem() })
 }
 
-impl Made {
+impl GeneratedCa {
     /// Wraps the CA key under the KEK and returns the CA and key records for the replicated state.
-    pub(crate) async fn wrapped(
+    pub(crate) async fn into_records(
         self,
         slot: &Slot,
         lineage: Lineage,
         epoch: &KekEpoch,
         key: KeyId,
     ) -> Result<(Authority, CreateKey), pipeline::Error> {
-        let bound = Bound {
+        let bound = KeyBinding {
             lineage,
             key,
             version: Version::FIRST,
             algorithm: Algorithm::EcdsaP256,
             purpose: Purpose::SignVerify,
-            traits: Traits::default(),
+            traits: KeyTraits::default(),
         };
         let wrapped = wrapping::wrap(slot, epoch, &bound, self.key).await?;
         let key = CreateKey {
@@ -143,7 +148,7 @@ pub(crate) fn issue(
     params.use_authority_key_identifier_extension = true;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-    (params.not_before, params.not_after) = validity(now, SERVER_DAYS);
+    (params.not_before, params.not_after) = validity(now, SERVER_VALIDITY_DAYS);
     let certificate = params.signed_by(&public, &issuer)?;
     Ok(format!("{}{authority_pem}", certificate.pem()))
 }
@@ -160,15 +165,15 @@ mod tests {
     use x509_parser::pem::Pem;
 
     use super::*;
-    use crate::ca::names::wanted;
+    use crate::ca::names::requested_names;
 
     const NOW: Time = Time(1_800_000_000_000);
 
     #[test]
     fn an_issued_certificate_chains_to_the_authority() {
-        let ca = make(NOW).unwrap();
+        let ca = generate_ca(NOW).unwrap();
         let node = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
-        let names = wanted("n1", "https://kms-1.example:8443", &["kms.example".into()]);
+        let names = requested_names("n1", "https://kms-1.example:8443", &["kms.example".into()]);
         assert_eq!(names, ["n1", "kms-1.example", "kms.example", "localhost", "127.0.0.1", "::1"]);
         let spki = node.subject_public_key_info();
         let chain = issue(&ca.certificate_pem, &ca.key, &names, &spki, NOW).unwrap();

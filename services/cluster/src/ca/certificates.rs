@@ -16,25 +16,25 @@ use pipeline::Error;
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use tokio::sync::watch;
 use tokio::time::Instant;
-use wrapping::{Bound, Unwrapper};
+use wrapping::{KeyBinding, Unwrapper};
 use x509_parser::extensions::GeneralName;
 use x509_parser::pem::Pem;
 use zeroize::Zeroizing;
 
 use super::authority;
-use super::name_validation::Vetting;
-use super::names::wanted;
+use super::name_validation::NameValidator;
+use super::names::requested_names;
 use crate::handles::Handles;
-use crate::peer::client::{Leader, Messenger, PATIENCE};
-use crate::protocol::{Message, Reply, unexpected};
-use crate::status::condition::{Condition, Setting};
+use crate::peer::client::{LEADER_RPC_TIMEOUT, LeaderLocation, PeerClient};
+use crate::protocol::{MemberRequest, MemberResponse, unexpected_response};
+use crate::status::condition::{NodeCondition, WarningKind};
 
-const RETRY: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How often to check whether the certificate needs renewal, for example after a CA rotation.
-const LOOK: Duration = Duration::from_secs(2);
-const MISTAKEN: Duration = Duration::from_mins(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const STALE_CERTIFICATE_DELAY: Duration = Duration::from_mins(10);
 /// The maximum backoff between certificate requests while the leader omits a requested host name.
-const MISSING_MAX: Duration = Duration::from_hours(1);
+const MAX_MISSING_NAME_DELAY: Duration = Duration::from_hours(1);
 
 /// Options for automatic certificate renewal.
 #[derive(Clone, Debug, Default)]
@@ -45,12 +45,12 @@ pub struct CertificateOptions {
 }
 
 /// A certificate chain and its private key, both as PEM.
-pub struct Issued {
+pub struct IssuedCertificate {
     pub chain_pem: String,
     pub key_pem: Zeroizing<String>,
 }
 
-impl std::fmt::Debug for Issued {
+impl std::fmt::Debug for IssuedCertificate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Issued").finish_non_exhaustive()
     }
@@ -58,34 +58,41 @@ impl std::fmt::Debug for Issued {
 
 /// Renews this node's TLS certificate and, on the leader, signs the certificates of members.
 #[derive(Clone, Debug)]
-pub struct Certificates {
+pub struct CertificateManager {
     handles: Handles,
     unwrapper: Unwrapper,
-    messenger: Messenger,
-    condition: Condition,
-    vetting: Vetting,
-    issued: watch::Sender<Option<Arc<Issued>>>,
+    peer_client: PeerClient,
+    condition: NodeCondition,
+    name_validator: NameValidator,
+    issued: watch::Sender<Option<Arc<IssuedCertificate>>>,
 }
 
-impl Certificates {
+impl CertificateManager {
     pub(crate) fn new(
         handles: Handles,
         unwrapper: Unwrapper,
-        messenger: Messenger,
-        condition: Condition,
-        vetting: Vetting,
+        peer_client: PeerClient,
+        condition: NodeCondition,
+        name_validator: NameValidator,
     ) -> Self {
-        Self { handles, unwrapper, messenger, condition, vetting, issued: watch::Sender::new(None) }
+        Self {
+            handles,
+            unwrapper,
+            peer_client,
+            condition,
+            name_validator,
+            issued: watch::Sender::new(None),
+        }
     }
 
     /// Subscribes to newly issued certificates, which the caller must install in the TLS listener.
-    pub fn issued(&self) -> watch::Receiver<Option<Arc<Issued>>> {
+    pub fn issued(&self) -> watch::Receiver<Option<Arc<IssuedCertificate>>> {
         self.issued.subscribe()
     }
 
     /// Records that the TLS listener now serves the most recently issued certificate.
-    pub fn are_in_service(&self) {
-        self.condition.certify(true);
+    pub fn mark_installed(&self) {
+        self.condition.set_certificate_installed(true);
     }
 
     /// Background task that obtains a certificate and renews it before it expires. The node is not
@@ -95,20 +102,23 @@ impl Certificates {
         let mut due = issued.as_deref().and_then(renewal_at).unwrap_or(0);
         // If the certificate lacks host names, retry with exponential backoff, or immediately when
         // the allowed names change.
-        let (mut allowed, mut again, mut pause) = (None, Instant::now(), LOOK);
+        let (mut allowed, mut retry_at, mut pause) = (None, Instant::now(), POLL_INTERVAL);
         loop {
             let time = self.handles.local.now().0 / 1000;
             let is_lacking = issued.as_deref().is_some_and(|pem| self.warn_of_missing_names(pem));
             let allowed_now = self.allowed();
-            let may_get_more = is_lacking && (allowed != allowed_now || again <= Instant::now());
-            if time < due && !may_get_more && !self.is_of_another_authority(issued.as_deref()) {
-                tokio::time::sleep(LOOK.min(Duration::from_secs(due - time))).await;
+            let may_get_more = is_lacking && (allowed != allowed_now || retry_at <= Instant::now());
+            if time < due && !may_get_more && !self.has_outdated_issuer(issued.as_deref()) {
+                tokio::time::sleep(POLL_INTERVAL.min(Duration::from_secs(due - time))).await;
                 continue;
             }
-            match self.request(&self.vetting.naming.configured).await {
+            match self.request(&self.name_validator.naming.configured).await {
                 Ok(fresh) => {
-                    (allowed, again, pause) =
-                        (allowed_now, Instant::now() + pause, MISSING_MAX.min(pause * 2));
+                    (allowed, retry_at, pause) = (
+                        allowed_now,
+                        Instant::now() + pause,
+                        MAX_MISSING_NAME_DELAY.min(pause * 2),
+                    );
                     self.warn_of_missing_names(&fresh.chain_pem);
                     due = renewal_at(&fresh.chain_pem).unwrap_or(0);
                     issued = Some(fresh.chain_pem.clone());
@@ -117,17 +127,17 @@ impl Certificates {
                             "the newly issued certificate is already due for renewal: check the \
                              clocks"
                         );
-                        tokio::time::sleep(MISTAKEN).await;
+                        tokio::time::sleep(STALE_CERTIFICATE_DELAY).await;
                     }
                     self.issued.send_replace(Some(Arc::new(fresh)));
                     tracing::info!("a certificate for callers was issued");
                     // Give the local state time to catch up. If it has not seen a CA rotation yet,
                     // the new certificate would appear to have the wrong issuer.
-                    tokio::time::sleep(LOOK).await;
+                    tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 Err(error) => {
                     tracing::debug!(%error, "no certificate yet");
-                    tokio::time::sleep(RETRY).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
         }
@@ -140,7 +150,8 @@ impl Certificates {
     /// Raises a warning and returns `true` if the certificate lacks any of this node's host names.
     fn warn_of_missing_names(&self, chain_pem: &str) -> bool {
         let (node, has) = (self.handles.local.node(), names_in(chain_pem).unwrap_or_default());
-        let mut missing = wanted(&node.name, &node.api_address, &self.vetting.naming.configured);
+        let mut missing =
+            requested_names(&node.name, &node.api_address, &self.name_validator.naming.configured);
         missing.retain(|name| !has.contains(name));
         let why = format!(
             "its certificate lacks {}: allow a name with `strongroom cluster settings \
@@ -149,17 +160,19 @@ impl Certificates {
         );
         self.condition
             .warnings()
-            .tell(Setting::Names, if missing.is_empty() { Ok(()) } else { Err(why) });
+            .report(WarningKind::Names, if missing.is_empty() { Ok(()) } else { Err(why) });
         !missing.is_empty()
     }
 
     /// Called at startup. Marks the node as not ready unless its stored certificate is still valid.
-    pub(crate) fn expect(&self, current_pem: Option<&str>) {
-        self.condition.certify(current_pem.is_some_and(|pem| holds(pem, self.handles.local.now())));
+    pub(crate) fn check_initial_certificate(&self, current_pem: Option<&str>) {
+        self.condition.set_certificate_installed(
+            current_pem.is_some_and(|pem| is_valid_at(pem, self.handles.local.now())),
+        );
     }
 
     /// Returns whether the chain's issuer differs from the current CA in this node's state.
-    fn is_of_another_authority(&self, chain_pem: Option<&str>) -> bool {
+    fn has_outdated_issuer(&self, chain_pem: Option<&str>) -> bool {
         let current = self.handles.local.read(|view| view::authority(view)).ok().flatten();
         match (chain_pem, current) {
             (Some(chain), Some(current)) => !chain.ends_with(&current.certificate_pem),
@@ -167,20 +180,22 @@ impl Certificates {
         }
     }
 
-    async fn request(&self, names: &[String]) -> Result<Issued, Error> {
+    async fn request(&self, names: &[String]) -> Result<IssuedCertificate, Error> {
         let failed = |error: rcgen::Error| Error::Internal(error.to_string());
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
         let (spki, names) = (key.subject_public_key_info(), names.to_vec());
-        let chain_pem = match self.messenger.leader()? {
-            Leader::Here => self.sign(self.handles.local.node_id(), &spki, &names).await?,
-            Leader::There(leader) => {
-                let message = Message::Certify { spki, names };
-                let reply = self.messenger.ask(leader, message, PATIENCE).await?;
-                let Reply::Certificate(chain_pem) = reply else { return Err(unexpected(&reply)) };
+        let chain_pem = match self.peer_client.leader()? {
+            LeaderLocation::Local => self.sign(self.handles.local.node_id(), &spki, &names).await?,
+            LeaderLocation::Remote(leader) => {
+                let message = MemberRequest::Certify { spki, names };
+                let reply = self.peer_client.request(leader, message, LEADER_RPC_TIMEOUT).await?;
+                let MemberResponse::Certificate(chain_pem) = reply else {
+                    return Err(unexpected_response(&reply));
+                };
                 chain_pem
             }
         };
-        Ok(Issued { chain_pem, key_pem: Zeroizing::new(key.serialize_pem()) })
+        Ok(IssuedCertificate { chain_pem, key_pem: Zeroizing::new(key.serialize_pem()) })
     }
 
     /// Signs a member's certificate on the leader, omitting any names that the member may not use.
@@ -188,12 +203,12 @@ impl Certificates {
         &self,
         node: NodeId,
         spki: &[u8],
-        asked: &[String],
+        requested: &[String],
     ) -> Result<String, Error> {
         // Confirm leadership first. A deposed leader with stale state could otherwise sign for a
         // removed node.
-        self.handles.replica.barrier(Instant::now() + RETRY).await?;
-        let names = self.vetting.names_for(node, asked).await?;
+        self.handles.replica.barrier(Instant::now() + RETRY_DELAY).await?;
+        let names = self.name_validator.names_for(node, requested).await?;
         let found = self.handles.local.read(|view| {
             let Some(authority) = view::authority(view)? else { return Ok(None) };
             let key = view::key(view, &Namespace::system(), &authority.key)?;
@@ -203,7 +218,7 @@ impl Certificates {
         })?;
         let missing = || Error::Internal("the cluster has no CA".into());
         let (authority, key, version) = found.ok_or_else(missing)?;
-        let bound = Bound::of(self.handles.local.lineage(), &key, version.version);
+        let bound = KeyBinding::for_version(self.handles.local.lineage(), &key, version.version);
         let wrapped = version.wrapped.as_ref().ok_or_else(missing)?;
         let secret = self.unwrapper.unwrap(&bound, wrapped).await?;
         authority::issue(
@@ -236,17 +251,17 @@ pub(crate) fn names_in(chain_pem: &str) -> Option<Vec<String>> {
 /// Returns the Unix time, in seconds, at which two thirds of the leaf certificate's lifetime have
 /// passed.
 fn renewal_at(chain_pem: &str) -> Option<u64> {
-    let (from, to) = life(chain_pem)?;
+    let (from, to) = validity_period(chain_pem)?;
     Some(from + (to - from) / 3 * 2)
 }
 
 /// Returns whether the leaf certificate is valid at `now`, even if it is due for renewal.
-fn holds(chain_pem: &str, now: Time) -> bool {
-    life(chain_pem).is_some_and(|(from, to)| (from..to).contains(&(now.0 / 1000)))
+fn is_valid_at(chain_pem: &str, now: Time) -> bool {
+    validity_period(chain_pem).is_some_and(|(from, to)| (from..to).contains(&(now.0 / 1000)))
 }
 
 /// Returns the leaf certificate's validity period in Unix seconds.
-fn life(chain_pem: &str) -> Option<(u64, u64)> {
+fn validity_period(chain_pem: &str) -> Option<(u64, u64)> {
     let pem = Pem::iter_from_buffer(chain_pem.as_bytes()).next()?.ok()?;
     let certificate = pem.parse_x509().ok()?;
     let validity = certificate.validity();
@@ -257,14 +272,14 @@ fn life(chain_pem: &str) -> Option<(u64, u64)> {
 #[cfg(test)]
 mod tests {
     use model_types::Span;
-    use pipeline::Seams;
+    use pipeline::Environment;
 
     use super::*;
 
     #[test]
     fn a_certificate_is_renewed_at_two_thirds() {
-        let now = Seams::system().now();
-        let ca = authority::make(now).unwrap();
+        let now = Environment::system().now();
+        let ca = authority::generate_ca(now).unwrap();
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap();
         let spki = key.subject_public_key_info();
         let chain =
@@ -272,8 +287,12 @@ mod tests {
         let days = (renewal_at(&chain).unwrap() - now.0 / 1000) / (24 * 3600);
         assert!((18..=20).contains(&days), "{days} days of 30");
         let later = |days: u64| now.plus(Span::from_hours(24 * days));
-        assert!(holds(&chain, now) && holds(&chain, later(29)) && !holds(&chain, later(31)));
+        assert!(
+            is_valid_at(&chain, now)
+                && is_valid_at(&chain, later(29))
+                && !is_valid_at(&chain, later(31))
+        );
         assert_eq!(renewal_at("nonsense"), None);
-        assert!(!holds("nonsense", now));
+        assert!(!is_valid_at("nonsense", now));
     }
 }

@@ -12,14 +12,14 @@ use pipeline::Error;
 use tokio::time::{Instant, sleep, timeout};
 use transport::BoxFuture;
 
-use super::names::{self, is_allowed, is_host_of, wanted};
-use crate::auto_bootstrap::Unattended;
+use super::names::{self, is_allowed, is_host_of, requested_names};
+use crate::auto_bootstrap::AutoAdmission;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
-use crate::peer::client::PATIENCE;
-use crate::peer::discovery::Whereabouts;
+use crate::peer::client::LEADER_RPC_TIMEOUT;
+use crate::peer::discovery::AddressDiscovery;
 
-const LOOK: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Connects to a node's public API as an ordinary client.
 pub trait ApiProbe: Debug + Send + Sync {
@@ -29,32 +29,32 @@ pub trait ApiProbe: Debug + Send + Sync {
 
 /// Node-local inputs for choosing and validating certificate names.
 #[derive(Clone, Debug)]
-pub struct Naming {
+pub struct CertificateNaming {
     /// Additional names that clients use to reach this node, such as those of load balancers.
     pub configured: Vec<String>,
     pub probe: Arc<dyn ApiProbe>,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Vetting {
+pub(crate) struct NameValidator {
     pub(crate) handles: Handles,
     pub(crate) roster: Arc<Roster>,
-    pub(crate) unattended: Unattended,
-    pub(crate) whereabouts: Whereabouts,
-    pub(crate) naming: Naming,
+    pub(crate) auto_admission: AutoAdmission,
+    pub(crate) discovery: AddressDiscovery,
+    pub(crate) naming: CertificateNaming,
 }
 
-impl Vetting {
+impl NameValidator {
     pub(super) async fn names_for(
         &self,
         node: NodeId,
-        asked: &[String],
+        requested: &[String],
     ) -> Result<Vec<String>, Error> {
         let members = self.handles.local.read(|view| view::present_members(view))?;
         let member = members.iter().find(|member| member.node == node);
         let member = member.ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
-        let mut names = wanted(&member.name, &member.api_address, asked);
-        let Some(allowed) = self.begun().await? else {
+        let mut names = requested_names(&member.name, &member.api_address, requested);
+        let Some(allowed) = self.load_or_init_allowlist().await? else {
             let has = |other: &Member, name: &str| {
                 other.node != node && other.name.eq_ignore_ascii_case(name)
             };
@@ -88,34 +88,35 @@ impl Vetting {
                 Error::WrongState(format!("node {node} is not reached at {peer_address}").into())
             };
             return self
-                .whereabouts
+                .discovery
                 .reaches(*node, peer_address)
                 .await
                 .then_some(true)
                 .ok_or_else(not_yet);
         }
-        let found = timeout(LOOK, self.naming.probe.node_at(host, names::port(api_address))).await;
+        let found =
+            timeout(CHECK_INTERVAL, self.naming.probe.node_at(host, names::port(api_address)))
+                .await;
         Ok(found == Ok(Some(*node)))
     }
 
     /// Waits until the replicated state contains the allowlist of certificate names.
-    pub(crate) async fn begin(self) {
-        while !matches!(self.begun().await, Ok(Some(_))) {
-            sleep(LOOK).await;
+    pub(crate) async fn wait_for_allowlist(self) {
+        while !matches!(self.load_or_init_allowlist().await, Ok(Some(_))) {
+            sleep(CHECK_INTERVAL).await;
         }
     }
 
     /// Returns the allowlist of certificate names. The leader creates it if it is missing. Returns
     /// `None` before state format 4.
-    pub(crate) async fn begun(&self) -> Result<Option<CertificateNames>, Error> {
+    pub(crate) async fn load_or_init_allowlist(&self) -> Result<Option<CertificateNames>, Error> {
         let replica = &self.handles.replica;
         let format = self.handles.local.state_format()?;
         let written = replica.read(|view| view::certificate_names(view))?;
         if written.is_some() || format < SAFEGUARDS_FORMAT {
             return Ok(written);
         }
-        let signed =
-            self.unattended.installation().map(|it| it.signed_names(&self.roster.pinned()));
+        let signed = self.auto_admission.config().map(|it| it.signed_names(&self.roster.pinned()));
         let given = match signed {
             Some(Ok(Some(signed))) => signed,
             // Ignore names that this cluster's operators did not sign, and use the configured names
@@ -124,8 +125,12 @@ impl Vetting {
                 self.naming.configured.iter().filter_map(|name| canonical(name).ok()).collect()
             }
         };
-        let first = names::first(&given, &replica.read(|view| view::present_members(view))?);
-        self.handles.system.commit(BeginCertificateNames(first), Instant::now() + PATIENCE).await?;
+        let first =
+            names::initial_names(&given, &replica.read(|view| view::present_members(view))?);
+        self.handles
+            .system
+            .commit(BeginCertificateNames(first), Instant::now() + LEADER_RPC_TIMEOUT)
+            .await?;
         Ok(replica.read(|view| view::certificate_names(view))?)
     }
 }

@@ -10,7 +10,7 @@ const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
 /// Returns the names for a node's certificate: its node name, its API host, any configured names
 /// and the loopback names.
-pub(super) fn wanted(name: &str, api_address: &str, configured: &[String]) -> Vec<String> {
+pub(super) fn requested_names(name: &str, api_address: &str, configured: &[String]) -> Vec<String> {
     let own = [name].into_iter().chain(host(api_address));
     let all = own.chain(configured.iter().map(String::as_str)).chain(LOOPBACK);
     let mut seen = BTreeSet::new();
@@ -23,7 +23,7 @@ pub(super) fn is_allowed(name: &str, member: &Member, names: &CertificateNames) 
     LOOPBACK.contains(&name)
         || name.eq_ignore_ascii_case(&member.name)
         || names.listed.contains(name)
-        || is_own_below(name, &member.name, &names.listed)
+        || is_member_subdomain(name, &member.name, &names.listed)
         || names
             .hosts
             .get(&member.node)
@@ -32,8 +32,9 @@ pub(super) fn is_allowed(name: &str, member: &Member, names: &CertificateNames) 
 
 /// Builds the initial allowlist of certificate names. Each member keeps its current host, and every
 /// given name that is not specific to one member is allowed for all.
-pub(super) fn first(given: &BTreeSet<String>, members: &[Member]) -> CertificateNames {
-    let is_shared = |name: &&String| !members.iter().any(|it| is_own_below(name, &it.name, given));
+pub(super) fn initial_names(given: &BTreeSet<String>, members: &[Member]) -> CertificateNames {
+    let is_shared =
+        |name: &&String| !members.iter().any(|it| is_member_subdomain(name, &it.name, given));
     let host_of =
         |member: &Member| Some((member.node, canonical(host(&member.api_address)?).ok()?));
     CertificateNames {
@@ -44,7 +45,7 @@ pub(super) fn first(given: &BTreeSet<String>, members: &[Member]) -> Certificate
 
 /// Returns whether `name` is `<member>.<listed name>`, the form of a pod's DNS name under a
 /// Kubernetes headless service.
-fn is_own_below(name: &str, member: &str, listed: &BTreeSet<String>) -> bool {
+fn is_member_subdomain(name: &str, member: &str, listed: &BTreeSet<String>) -> bool {
     let above =
         name.strip_prefix(&member.to_ascii_lowercase()).and_then(|rest| rest.strip_prefix('.'));
     above.is_some_and(|above| listed.contains(above))
@@ -84,7 +85,8 @@ mod tests {
             ..member(&statement(node), &[])
         };
         let members = [at(1, "one.example"), at(2, "Two.example")];
-        let names = first(&["kms.example", "n1.kms.example"].map(str::to_owned).into(), &members);
+        let names =
+            initial_names(&["kms.example", "n1.kms.example"].map(str::to_owned).into(), &members);
         for (name, expected) in [
             ("kms.example", [true, true]),
             ("::1", [true, true]),

@@ -8,20 +8,20 @@ use std::time::Duration;
 
 use model::{AdvanceAuthority, DropFormerAuthority, Reject, RotateAuthority, view};
 use model_types::{KeyId, Span, Time};
-use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadCluster, Seen};
+use pipeline::{ChangeCluster, ChangeResponse, Error, ReadCluster, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use wrapping::Unwrapper;
 
-use super::authority::make_another;
+use super::authority::generate_next_ca;
 use crate::handles::Handles;
 
-const LOOK: Duration = Duration::from_secs(2);
-const PATIENCE: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Starts CA rotations and advances them on schedule.
 #[derive(Clone, Debug)]
-pub struct Authorities {
+pub struct CaRotation {
     handles: Handles,
     unwrapper: Unwrapper,
 }
@@ -37,12 +37,15 @@ pub struct AuthorityView {
     pub former_until: Option<Time>,
 }
 
-impl Authorities {
+impl CaRotation {
     pub(crate) fn new(handles: Handles, unwrapper: Unwrapper) -> Self {
         Self { handles, unwrapper }
     }
 
-    pub async fn show(&self, invocation: &mut Invocation) -> Result<Seen<AuthorityView>, Error> {
+    pub async fn show(
+        &self,
+        invocation: &mut RequestContext,
+    ) -> Result<ReadResponse<AuthorityView>, Error> {
         self.handles
             .requests
             .read::<ReadCluster, _>(invocation, |view| {
@@ -58,16 +61,17 @@ impl Authorities {
     /// Creates a new CA that is trusted immediately and starts issuing after the delay `after`.
     pub async fn rotate(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         after: Span,
-    ) -> Result<Changed<()>, Error> {
+    ) -> Result<ChangeResponse<()>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
-        let made = make_another(self.handles.local.seams())
+        let made = generate_next_ca(self.handles.local.environment())
             .map_err(|error| Error::Internal(error.to_string()))?;
         let epoch = self.handles.local.read(|view| pipeline::active_epoch(view))?;
-        let id = KeyId(self.handles.local.seams().id()?);
-        let (authority, key) =
-            made.wrapped(self.unwrapper.slot(), self.handles.local.lineage(), &epoch, id).await?;
+        let id = KeyId(self.handles.local.environment().random_id()?);
+        let (authority, key) = made
+            .into_records(self.unwrapper.slot(), self.handles.local.lineage(), &epoch, id)
+            .await?;
         let change = RotateAuthority { authority, key, after };
         match self.handles.requests.propose(invocation, permit, change).await? {
             Ok(done) => Ok(done),
@@ -80,17 +84,20 @@ impl Authorities {
     }
 
     /// Removes the previous CA from the trust bundle immediately.
-    pub async fn drop_former(&self, invocation: &mut Invocation) -> Result<Changed<()>, Error> {
+    pub async fn drop_former(
+        &self,
+        invocation: &mut RequestContext,
+    ) -> Result<ChangeResponse<()>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         self.handles.requests.commit(invocation, permit, DropFormerAuthority).await
     }
 
     /// Background task that advances a CA rotation on schedule while this node is the leader.
-    pub(crate) async fn keep(self) {
+    pub(crate) async fn run(self) {
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             if self.handles.local.is_leader() && self.is_due() {
-                let until = Instant::now() + PATIENCE;
+                let until = Instant::now() + COMMIT_TIMEOUT;
                 match self.handles.system.commit(AdvanceAuthority, until).await {
                     Ok(()) => tracing::info!("the CA rotation advanced to its next stage"),
                     Err(error) => {
@@ -105,7 +112,7 @@ impl Authorities {
         let due = self.handles.local.read(|view| {
             let next = view::next_authority(view)?.map(|next| next.issues_from);
             let former = view::former_authority(view)?.map(|former| former.until);
-            Ok::<_, model::Broken>(next.into_iter().chain(former).min())
+            Ok::<_, model::StateReadError>(next.into_iter().chain(former).min())
         });
         due.ok().flatten().is_some_and(|due| due <= self.handles.local.now())
     }

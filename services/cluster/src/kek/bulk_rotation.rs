@@ -8,24 +8,24 @@ use model::{KekEpoch, Key, NextVersion, Records, Reject, view};
 use model_types::{Family, KeyId, Namespace};
 use pipeline::{Error, SystemChange};
 use tokio::time::Instant;
-use wrapping::{Bound, Unwrapper};
+use wrapping::{KeyBinding, Unwrapper};
 
-use super::rate_limit::{Pace, batch};
+use super::rate_limit::{WrapRateLimiter, batch_size};
 use crate::handles::Handles;
 
-const BATCH: usize = 64;
+const MAX_BATCH_SIZE: usize = 64;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Renewal {
+pub(crate) struct BulkRotator {
     pub(crate) handles: Handles,
     unwrapper: Unwrapper,
-    pub(crate) pace: Pace,
+    pub(crate) rate_limiter: WrapRateLimiter,
 }
 
 /// Returns the number of keys per batch. It is small enough that waiting for the rate limit neither
 /// delays other reconciler steps nor misses the commit deadline.
-fn at_once(rate: u32) -> usize {
-    batch(rate).min(BATCH)
+fn keys_per_batch(rate: u32) -> usize {
+    batch_size(rate).min(MAX_BATCH_SIZE)
 }
 
 /// Returns the next batch of keys. A batch ends at its first RSA key, which takes seconds to
@@ -35,16 +35,20 @@ pub(crate) fn next_keys(
     after: Option<KeyId>,
     rate: u32,
 ) -> Result<Vec<Key>, Error> {
-    let mut keys = view::keys_by_id(records, after, at_once(rate))?;
+    let mut keys = view::keys_by_id(records, after, keys_per_batch(rate))?;
     if let Some(slow) = keys.iter().position(|key| key.algorithm.family() == Family::Rsa) {
         keys.truncate(slow + 1);
     }
     Ok(keys)
 }
 
-impl Renewal {
-    pub(crate) fn new(handles: Handles, unwrapper: Unwrapper, pace: Pace) -> Self {
-        Self { handles, unwrapper, pace }
+impl BulkRotator {
+    pub(crate) fn new(
+        handles: Handles,
+        unwrapper: Unwrapper,
+        rate_limiter: WrapRateLimiter,
+    ) -> Self {
+        Self { handles, unwrapper, rate_limiter }
     }
 
     /// Generates and wraps a new version for each key that is eligible for automatic rotation.
@@ -59,11 +63,12 @@ impl Renewal {
             callers && key.may_protect_again() && !key.is_left_to_owner()
         };
         let keys: Vec<Key> = keys.into_iter().filter(rotates).collect();
-        self.pace.take(rate, keys.len()).await;
+        self.rate_limiter.acquire(rate, keys.len()).await;
         let mut items = Vec::with_capacity(keys.len());
         for key in keys {
-            let next = Bound::of(self.handles.local.lineage(), &key, key.latest().next());
-            let wrapped = self.unwrapper.make(epoch, &next).await?;
+            let next =
+                KeyBinding::for_version(self.handles.local.lineage(), &key, key.latest().next());
+            let wrapped = self.unwrapper.generate_wrapped(epoch, &next).await?;
             items.push(NextVersion { key: key.id, from: key.latest(), wrapped });
         }
         Ok(items)
@@ -71,7 +76,7 @@ impl Renewal {
 
     /// Commits the new key versions. Returns `false` if the KEK was rotated in the meantime, in
     /// which case the next pass regenerates them.
-    pub(crate) async fn give_next_versions<C: SystemChange>(
+    pub(crate) async fn commit_versions<C: SystemChange>(
         &self,
         change: C,
         until: Instant,
@@ -89,11 +94,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_taken_at_once_is_wrapped_within_a_second() {
+    fn batch_fits_in_one_second_of_the_rate_limit() {
         for rate in 1..2_000 {
-            let keys = at_once(rate);
+            let keys = keys_per_batch(rate);
             assert!((1..=rate as usize).contains(&keys), "{keys} at {rate} a second");
         }
-        assert_eq!((at_once(0), at_once(1_000)), (BATCH, BATCH));
+        assert_eq!((keys_per_batch(0), keys_per_batch(1_000)), (MAX_BATCH_SIZE, MAX_BATCH_SIZE));
     }
 }

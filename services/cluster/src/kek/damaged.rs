@@ -10,9 +10,9 @@ use crate::lock::lock;
 /// The key versions that failed to unwrap. The set is not persisted and is rediscovered after a
 /// restart. Clones share state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Damaged(Arc<Mutex<BTreeSet<(KeyId, Version)>>>);
+pub(crate) struct DamagedVersions(Arc<Mutex<BTreeSet<(KeyId, Version)>>>);
 
-impl Damaged {
+impl DamagedVersions {
     pub(crate) fn add(&self, key: KeyId, version: Version) {
         tracing::error!(
             %key,

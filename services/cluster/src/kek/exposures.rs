@@ -5,13 +5,17 @@ use model_types::NodeId;
 use pipeline::{Error, active_epoch};
 use tokio::time::Instant;
 
-use super::bulk_rotation::{Renewal, next_keys};
+use super::bulk_rotation::{BulkRotator, next_keys};
 
 /// Rotates the next batch of keys whose primary version is exposed by `node`'s lost HSM. System
 /// keys are skipped and stay listed as exposed.
-pub(crate) async fn rotate(renewal: &Renewal, node: NodeId, until: Instant) -> Result<(), Error> {
-    let rate = renewal.pace.rate()?;
-    let (exposure, keys, epoch) = renewal.handles.local.read(|view| {
+pub(crate) async fn rotate(
+    rotator: &BulkRotator,
+    node: NodeId,
+    until: Instant,
+) -> Result<(), Error> {
+    let rate = rotator.rate_limiter.rate()?;
+    let (exposure, keys, epoch) = rotator.handles.local.read(|view| {
         let exposures = view::exposures(view)?;
         let exposure = exposures.into_iter().find(|exposure| exposure.node == node);
         let after = exposure.as_ref().and_then(|exposure| exposure.rotation.upto);
@@ -33,9 +37,9 @@ pub(crate) async fn rotate(renewal: &Renewal, node: NodeId, until: Instant) -> R
     let upto = keys.last().map(|(key, _)| key.id);
     let passed = keys.len() as u64;
     let exposed = keys.into_iter().filter_map(|(key, exposed)| exposed.then_some(key));
-    let items = renewal.next_versions(exposed.collect(), &epoch, rate).await?;
+    let items = rotator.next_versions(exposed.collect(), &epoch, rate).await?;
     let change = RotateExposed { node, upto, passed, items };
-    if !renewal.give_next_versions(change, until).await? {
+    if !rotator.commit_versions(change, until).await? {
         return Ok(());
     }
     if upto.is_none() {

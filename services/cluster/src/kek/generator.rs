@@ -6,33 +6,36 @@ use model::{KekEpoch, NewEpoch, ProposeEpoch, ProposeEscrowedEpoch};
 use model_types::{Epoch, KekId, KitId, NodeId};
 use pipeline::Error;
 use tokio::time::Instant;
-use wrapping::{Unwrapper, unserved};
+use wrapping::{Unwrapper, hsm_error};
 
-use super::observed_state::Facts;
+use super::observed_state::ObservedState;
 use crate::handles::Handles;
 
 /// The KEK wrapped to each recovery kit.
 pub(crate) type Escrow = BTreeMap<KitId, Vec<u8>>;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Maker {
+pub(crate) struct EpochGenerator {
     handles: Handles,
     unwrapper: Unwrapper,
 }
 
-impl Maker {
+impl EpochGenerator {
     pub(crate) fn new(handles: Handles, unwrapper: Unwrapper) -> Self {
         Self { handles, unwrapper }
     }
 
     /// Generates a KEK and wraps it to every verified member and recovery kit, ready to be proposed
     /// as one change. Like every other node, this one imports its copy only after the commit.
-    pub(crate) async fn make(&self, facts: &Facts) -> Result<(NewEpoch, Escrow), Error> {
+    pub(crate) async fn generate(
+        &self,
+        facts: &ObservedState,
+    ) -> Result<(NewEpoch, Escrow), Error> {
         let (nodes, mut keys): (Vec<NodeId>, Vec<Vec<u8>>) = facts.recipients().into_iter().unzip();
-        keys.extend(facts.believed_kits.values().map(|kit| kit.public.clone()));
-        let (expected, kek) = (keys.len(), KekId(self.handles.local.seams().id()?));
+        keys.extend(facts.verified_kits.values().map(|kit| kit.public.clone()));
+        let (expected, kek) = (keys.len(), KekId(self.handles.local.environment().random_id()?));
         let made =
-            self.unwrapper.slot().make_epoch(hsm::KekId(kek.0), keys).await.map_err(unserved)?;
+            self.unwrapper.slot().generate_kek(hsm::KekId(kek.0), keys).await.map_err(hsm_error)?;
         if made.shares.len() != expected {
             return Err(Error::Internal(
                 "the HSM returned the wrong number of wrapped KEKs".into(),
@@ -46,18 +49,22 @@ impl Maker {
             canary: made.canary,
             made_by: self.handles.local.node_id(),
         };
-        let escrow: BTreeMap<_, _> = facts.believed_kits.keys().copied().zip(shares).collect();
+        let escrow: BTreeMap<_, _> = facts.verified_kits.keys().copied().zip(shares).collect();
         Ok((epoch, escrow))
     }
 
-    pub(crate) async fn propose(&self, facts: &Facts, until: Instant) -> Result<KekEpoch, Error> {
-        let (epoch, escrow) = self.make(facts).await?;
+    pub(crate) async fn propose(
+        &self,
+        facts: &ObservedState,
+        until: Instant,
+    ) -> Result<KekEpoch, Error> {
+        let (epoch, escrow) = self.generate(facts).await?;
         let epoch = if escrow.is_empty() {
             self.handles.system.commit(ProposeEpoch(epoch), until).await?
         } else {
             self.handles.system.commit(ProposeEscrowedEpoch { epoch, escrow }, until).await?
         };
-        let (members, kits) = (facts.recipients().len(), facts.believed_kits.len());
+        let (members, kits) = (facts.recipients().len(), facts.verified_kits.len());
         tracing::info!(epoch = epoch.epoch.0, members, kits, "a new KEK is distributed");
         Ok(epoch)
     }

@@ -3,36 +3,36 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    Cluster, EpochState, Exposure, KEK_POLICY_FORMAT, KekEpoch, KekPolicy, Member, Standing,
-    Succession, Wraps,
+    Cluster, EpochState, Exposure, KEK_POLICY_FORMAT, KekEpoch, KekPolicy, Member, MembershipState,
+    Succession, WrapCounts,
 };
 use model_types::{Epoch, KekId, KitId, NodeId, Span, Time};
-use trust::{KitStatement, Statement};
+use trust::{KitStatement, MemberStatement};
 
 use crate::status::lag::is_caught_up;
 
 /// A point-in-time view of the replicated state, this node's HSM slot and Raft.
 #[derive(Clone, Debug)]
-pub(crate) struct Facts {
+pub(crate) struct ObservedState {
     pub(crate) me: NodeId,
-    pub(crate) leads: bool,
+    pub(crate) is_leader: bool,
     pub(crate) slot_healthy: bool,
     pub(crate) cluster: Cluster,
     pub(crate) epochs: Vec<KekEpoch>,
     /// The number of key versions still wrapped under each outgoing KEK epoch.
-    pub(crate) under: BTreeMap<Epoch, Under>,
+    pub(crate) version_counts: BTreeMap<Epoch, VersionCounts>,
     pub(crate) members: Vec<Member>,
     /// The verified, operator-signed statements of all members, including removed ones. A member
     /// without one is not trusted.
-    pub(crate) statements: BTreeMap<NodeId, Statement>,
+    pub(crate) statements: BTreeMap<NodeId, MemberStatement>,
     /// The KEKs in this node's HSM slot.
-    pub(crate) held: BTreeSet<KekId>,
+    pub(crate) keks_in_slot: BTreeSet<KekId>,
     /// Whether this node's addresses or zone differ from its member record.
     pub(crate) moved: bool,
-    pub(crate) raft: Raft,
+    pub(crate) raft: RaftProgress,
     /// All registered recovery kits, including those whose signatures do not verify.
     pub(crate) kits: BTreeSet<KitId>,
-    pub(crate) believed_kits: BTreeMap<KitId, KitStatement>,
+    pub(crate) verified_kits: BTreeMap<KitId, KitStatement>,
     /// The recovery kits that the latest KEK is wrapped to.
     pub(crate) escrowed: BTreeSet<KitId>,
     /// The newest state format that each member supports, for the members that responded.
@@ -41,7 +41,7 @@ pub(crate) struct Facts {
     pub(crate) succession: Option<Succession>,
     pub(crate) policy: KekPolicy,
     /// The number of wrap operations performed with the active KEK.
-    pub(crate) wraps: Wraps,
+    pub(crate) wraps: WrapCounts,
     /// The current time according to the Raft log.
     pub(crate) now: Time,
     /// The HSMs that were reported lost.
@@ -50,21 +50,21 @@ pub(crate) struct Facts {
 
 /// Why an automatic KEK rotation is due.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Due {
+pub(crate) enum RotationReason {
     Age,
     Wraps,
 }
 
 /// The number of key versions wrapped under one KEK epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Under {
+pub(crate) struct VersionCounts {
     pub(crate) all: u64,
     /// The number of versions that fail to unwrap, and so cannot be rewrapped.
     pub(crate) damaged: u64,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Raft {
+pub(crate) struct RaftProgress {
     pub(crate) voters: BTreeSet<NodeId>,
     pub(crate) learners: BTreeSet<NodeId>,
     pub(crate) joint: bool,
@@ -72,18 +72,18 @@ pub(crate) struct Raft {
     pub(crate) committed: u64,
 }
 
-impl Facts {
+impl ObservedState {
     /// Returns the current members that have valid operator signatures.
-    pub(crate) fn believed(&self) -> impl Iterator<Item = &Member> {
+    pub(crate) fn verified_members(&self) -> impl Iterator<Item = &Member> {
         self.members
             .iter()
-            .filter(|member| member.standing != Standing::Removed)
+            .filter(|member| member.standing != MembershipState::Removed)
             .filter(|member| self.statements.contains_key(&member.node))
     }
 
     /// Returns the members, and their enrolment keys, that a new KEK must be wrapped to.
     pub(crate) fn recipients(&self) -> Vec<(NodeId, Vec<u8>)> {
-        self.believed()
+        self.verified_members()
             .filter_map(|member| self.statements.get(&member.node))
             .map(|statement| (statement.node, statement.enrolment.clone()))
             .collect()
@@ -92,7 +92,7 @@ impl Facts {
     /// Returns a newer state format if every member, including learners, supports it.
     pub(crate) fn next_format(&self) -> Option<u16> {
         let most = |member: &Member| self.formats.get(&member.node).copied().unwrap_or(0);
-        let most = self.believed().map(most).min()?;
+        let most = self.verified_members().map(most).min()?;
         (most > self.cluster.format).then_some(most)
     }
 
@@ -103,11 +103,12 @@ impl Facts {
         // After a restore or recovery, replace any KEK that the previous cluster's HSMs also held.
         let succession = self.succession.as_ref();
         let known = succession.is_some_and(|before| latest.epoch <= before.latest_epoch);
-        let left_out = self.believed().any(|member| !latest.shares.contains_key(&member.node));
+        let left_out =
+            self.verified_members().any(|member| !latest.shares.contains_key(&member.node));
         let gone = self.members.iter().any(|member| {
-            member.standing == Standing::Removed && latest.shares.contains_key(&member.node)
+            member.standing == MembershipState::Removed && latest.shares.contains_key(&member.node)
         });
-        let unescrowed = self.believed_kits.keys().any(|kit| !self.escrowed.contains(kit));
+        let unescrowed = self.verified_kits.keys().any(|kit| !self.escrowed.contains(kit));
         let dropped = self.escrowed.iter().any(|kit| !self.kits.contains(kit));
         // A KEK that was in a lost HSM is compromised.
         let exposed = self.exposures.iter().any(|lost| lost.epochs.contains(&latest.epoch));
@@ -120,12 +121,12 @@ impl Facts {
     ///
     /// The wrap limit is raised to at least twice the number of rewrapped keys. Otherwise a limit
     /// below the number of stored keys would cause endless rotation.
-    pub(crate) fn rotation_due(&self) -> Option<Due> {
+    pub(crate) fn rotation_due(&self) -> Option<RotationReason> {
         let active = self.epoch(self.cluster.active_epoch)?;
         let counted = self.cluster.format >= KEK_POLICY_FORMAT;
         let latest = self.cluster.latest_epoch == active.epoch;
         let moving = self.epochs.iter().any(|epoch| {
-            let under = self.under(epoch.epoch);
+            let under = self.version_counts(epoch.epoch);
             epoch.state == EpochState::Draining && under.all > under.damaged
         });
         if !counted || !latest || moving {
@@ -134,15 +135,15 @@ impl Facts {
         let KekPolicy { rotation_period, wraps_max, .. } = self.policy;
         let age = self.now.0.saturating_sub(active.made_at.0);
         if rotation_period > Span(0) && age >= rotation_period.0 {
-            return Some(Due::Age);
+            return Some(RotationReason::Age);
         }
-        let Wraps { all, moved } = self.wraps;
-        (all >= wraps_max.max(moved.saturating_mul(2))).then_some(Due::Wraps)
+        let WrapCounts { all, moved } = self.wraps;
+        (all >= wraps_max.max(moved.saturating_mul(2))).then_some(RotationReason::Wraps)
     }
 
     /// Returns whether keys inherited through a restore or recovery still need rotating, and this
     /// node's HSM has the new KEK to do it.
-    pub(crate) fn rotates(&self) -> bool {
+    pub(crate) fn should_rotate_inherited_keys(&self) -> bool {
         let unfinished = self.succession.as_ref().filter(|s| s.rotation.finished_at.is_none());
         unfinished.is_some_and(|before| self.cluster.active_epoch > before.latest_epoch)
             && self.holds_active()
@@ -155,38 +156,39 @@ impl Facts {
         self.raft.learners.contains(&node)
             && !self.raft.voters.contains(&node)
             && matched.is_some_and(|matched| is_caught_up(*matched, self.raft.committed))
-            && self.needed().all(|epoch| epoch.acknowledged.contains(&node))
+            && self.required_epochs().all(|epoch| epoch.acknowledged.contains(&node))
     }
 
     /// Returns the KEK epochs that a leader must hold: the active one, and older ones that still
     /// wrap keys.
-    pub(crate) fn needed(&self) -> impl Iterator<Item = &KekEpoch> {
+    pub(crate) fn required_epochs(&self) -> impl Iterator<Item = &KekEpoch> {
         self.epochs.iter().filter(|epoch| {
-            let under = self.under(epoch.epoch);
+            let under = self.version_counts(epoch.epoch);
             epoch.epoch == self.cluster.active_epoch
                 || (epoch.state == EpochState::Draining && under.all > under.damaged)
         })
     }
 
     /// Returns whether this node's HSM slot has every KEK that a leader needs.
-    pub(crate) fn able(&self) -> bool {
-        self.needed().all(|epoch| self.held.contains(&epoch.kek))
+    pub(crate) fn holds_required_keks(&self) -> bool {
+        self.required_epochs().all(|epoch| self.keks_in_slot.contains(&epoch.kek))
     }
 
     pub(crate) fn holds_active(&self) -> bool {
-        self.epoch(self.cluster.active_epoch).is_some_and(|epoch| self.held.contains(&epoch.kek))
+        self.epoch(self.cluster.active_epoch)
+            .is_some_and(|epoch| self.keks_in_slot.contains(&epoch.kek))
     }
 
     /// Returns whether the HSM slot holds both this KEK and the active one, as rewrapping requires.
-    pub(crate) fn opens(&self, epoch: &KekEpoch) -> bool {
-        self.held.contains(&epoch.kek) && self.holds_active()
+    pub(crate) fn can_rewrap(&self, epoch: &KekEpoch) -> bool {
+        self.keks_in_slot.contains(&epoch.kek) && self.holds_active()
     }
 
     pub(crate) fn epoch(&self, epoch: Epoch) -> Option<&KekEpoch> {
         self.epochs.iter().find(|known| known.epoch == epoch)
     }
 
-    pub(crate) fn under(&self, epoch: Epoch) -> Under {
-        self.under.get(&epoch).copied().unwrap_or_default()
+    pub(crate) fn version_counts(&self, epoch: Epoch) -> VersionCounts {
+        self.version_counts.get(&epoch).copied().unwrap_or_default()
     }
 }

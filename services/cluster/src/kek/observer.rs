@@ -5,77 +5,86 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::{
-    Cluster, EpochState, Exposure, KekEpoch, KekPolicy, Kit, Member, Standing, Succession, Wraps,
-    view,
+    Cluster, EpochState, Exposure, KekEpoch, KekPolicy, Kit, Member, MembershipState, Succession,
+    WrapCounts, view,
 };
 use model_types::{Epoch, KekId, KitId, Time};
 use pipeline::{Error, NodeInfo};
 use tokio::time::Instant;
 use wrapping::Unwrapper;
 
-use super::damaged::Damaged;
-use super::observed_state::{Facts, Raft, Under};
-use super::verified_kits::BelievedKits;
+use super::damaged::DamagedVersions;
+use super::observed_state::{ObservedState, RaftProgress, VersionCounts};
+use super::verified_kits::VerifiedKitCache;
 use super::{outgoing, verified_kits};
-use crate::formats::Formats;
+use crate::formats::FormatPoller;
 use crate::handles::Handles;
 use crate::lock::lock;
 use crate::membership::roster::Roster;
 
 /// Collects the input to the KEK reconciler. Clones share its caches.
 #[derive(Clone, Debug)]
-pub(crate) struct Observer(Arc<Inner>);
+pub(crate) struct StateObserver(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
     handles: Handles,
     unwrapper: Unwrapper,
     roster: Arc<Roster>,
-    formats: Formats,
-    damaged: Damaged,
+    formats: FormatPoller,
+    damaged: DamagedVersions,
     /// Caches whether the HSM slot holds each KEK.
-    held: Mutex<BTreeMap<KekId, bool>>,
+    keks_in_slot: Mutex<BTreeMap<KekId, bool>>,
     canary: Mutex<Option<KekId>>,
-    kits: Mutex<BelievedKits>,
+    kits: Mutex<VerifiedKitCache>,
 }
 
 /// The records that the reconciler needs, from one consistent read of the replicated state.
-struct Found {
+struct StoredState {
     cluster: Cluster,
     epochs: Vec<KekEpoch>,
-    under: BTreeMap<Epoch, Under>,
+    under: BTreeMap<Epoch, VersionCounts>,
     members: Vec<Member>,
     kits: Vec<Kit>,
     escrowed: BTreeSet<KitId>,
     succession: Option<Succession>,
     policy: KekPolicy,
-    wraps: Wraps,
+    wraps: WrapCounts,
     now: Time,
     exposures: Vec<Exposure>,
     /// The number of key versions still exposed by lost HSMs.
     exposed: u64,
 }
 
-impl Observer {
+impl StateObserver {
     pub(crate) fn new(
         handles: Handles,
         unwrapper: Unwrapper,
         roster: Arc<Roster>,
-        formats: Formats,
-        damaged: Damaged,
+        formats: FormatPoller,
+        damaged: DamagedVersions,
     ) -> Self {
         let (held, canary, kits) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Self(Arc::new(Inner { handles, unwrapper, roster, formats, damaged, held, canary, kits }))
+        Self(Arc::new(Inner {
+            handles,
+            unwrapper,
+            roster,
+            formats,
+            damaged,
+            keks_in_slot: held,
+            canary,
+            kits,
+        }))
     }
 
     /// Collects the reconciler's input. Returns `None` until the cluster is initialized.
-    pub(crate) async fn gather(&self) -> Result<Option<Facts>, Error> {
-        let Some(found) = self.0.find()? else { return Ok(None) };
+    pub(crate) async fn gather(&self) -> Result<Option<ObservedState>, Error> {
+        let Some(stored) = self.0.read_state()? else { return Ok(None) };
         let Inner { handles, unwrapper, roster, .. } = &*self.0;
         let slot_healthy = unwrapper.is_healthy();
-        let held = self.0.held(&found.epochs, slot_healthy).await;
+        let held = self.0.keks_in_slot(&stored.epochs, slot_healthy).await;
         let pinned = roster.pinned();
-        let statements = found
+        let statements = stored
             .members
             .iter()
             .filter_map(|member| member.verified(&pinned).ok())
@@ -84,49 +93,52 @@ impl Observer {
         let alone = roster.peers().len() == 1;
         let is_confirmed = alone || roster.locations().is_own_confirmed();
         let status = handles.replica.status();
-        let raft = Raft {
+        let raft = RaftProgress {
             voters: status.voters.iter().flatten().copied().collect(),
             learners: status.learners,
             joint: status.voters.len() > 1,
             matched: status.replication.unwrap_or_default(),
             committed: status.commit_index,
         };
-        let facts = Facts {
+        let facts = ObservedState {
             me: handles.local.node_id(),
-            leads: handles.local.is_leader(),
+            is_leader: handles.local.is_leader(),
             slot_healthy,
-            cluster: found.cluster,
-            epochs: found.epochs,
-            under: found.under,
+            cluster: stored.cluster,
+            epochs: stored.epochs,
+            version_counts: stored.under,
             moved: is_confirmed
-                && found.members.iter().any(|member| is_elsewhere(handles.local.node(), member)),
-            members: found.members,
+                && stored.members.iter().any(|member| has_moved(handles.local.node(), member)),
+            members: stored.members,
             statements,
-            held,
+            keks_in_slot: held,
             raft,
-            kits: found.kits.iter().filter_map(verified_kits::kit_id).collect(),
-            believed_kits: lock(&self.0.kits).of(&pinned, &found.kits),
-            escrowed: found.escrowed,
-            formats: self.0.formats.heard(),
-            succession: found.succession,
-            policy: found.policy,
-            wraps: found.wraps,
-            now: found.now,
-            exposures: found.exposures,
+            kits: stored.kits.iter().filter_map(verified_kits::kit_id).collect(),
+            verified_kits: lock(&self.0.kits).get(&pinned, &stored.kits),
+            escrowed: stored.escrowed,
+            formats: self.0.formats.supported(),
+            succession: stored.succession,
+            policy: stored.policy,
+            wraps: stored.wraps,
+            now: stored.now,
+            exposures: stored.exposures,
         };
-        self.0.keep_watch(&facts);
-        outgoing::publish(&facts, found.exposed);
+        self.0.publish_slot_state(&facts);
+        outgoing::publish_metrics(&facts, stored.exposed);
         Ok(Some(facts))
     }
 
     /// Updates the cache after a KEK was imported or destroyed, to avoid querying the HSM again.
-    pub(crate) fn note(&self, kek: KekId, held: bool) {
-        lock(&self.0.held).insert(kek, held);
+    pub(crate) fn set_kek_present(&self, kek: KekId, held: bool) {
+        lock(&self.0.keks_in_slot).insert(kek, held);
     }
 
     /// Waits up to one second for `done` to hold, since the leader's changes reach this node with a
     /// delay.
-    pub(crate) async fn settled(&self, done: impl Fn(&Facts) -> bool) -> Result<(), Error> {
+    pub(crate) async fn wait_until(
+        &self,
+        done: impl Fn(&ObservedState) -> bool,
+    ) -> Result<(), Error> {
         let until = Instant::now() + Duration::from_secs(1);
         while Instant::now() < until {
             if self.gather().await?.is_none_or(|facts| done(&facts)) {
@@ -140,7 +152,7 @@ impl Observer {
 
 impl Inner {
     /// Reads the replicated state. Returns `None` until the cluster is initialized.
-    fn find(&self) -> Result<Option<Found>, Error> {
+    fn read_state(&self) -> Result<Option<StoredState>, Error> {
         let damaged = self.damaged.all();
         self.handles.local.read(|view| {
             let Some(cluster) = view::cluster(view)? else { return Ok(None) };
@@ -154,7 +166,7 @@ impl Inner {
             for exposure in &exposures {
                 exposed += view::count_exposed(view, exposure)?;
             }
-            Ok(Some(Found {
+            Ok(Some(StoredState {
                 under,
                 members: view::members(view)?,
                 kits: view::kits(view)?,
@@ -172,30 +184,30 @@ impl Inner {
     }
 
     /// Returns the KEKs in the HSM slot. Results are cached until the slot becomes unhealthy.
-    async fn held(&self, epochs: &[KekEpoch], healthy: bool) -> BTreeSet<KekId> {
+    async fn keks_in_slot(&self, epochs: &[KekEpoch], healthy: bool) -> BTreeSet<KekId> {
         if !healthy {
-            lock(&self.held).clear();
+            lock(&self.keks_in_slot).clear();
         }
         for epoch in epochs {
-            let known = lock(&self.held).contains_key(&epoch.kek);
+            let known = lock(&self.keks_in_slot).contains_key(&epoch.kek);
             if !known && healthy {
-                match self.unwrapper.slot().holds(hsm::KekId(epoch.kek.0)).await {
-                    Ok(held) => drop(lock(&self.held).insert(epoch.kek, held)),
+                match self.unwrapper.slot().has_kek(hsm::KekId(epoch.kek.0)).await {
+                    Ok(held) => drop(lock(&self.keks_in_slot).insert(epoch.kek, held)),
                     Err(error) => {
                         tracing::debug!(%error, "cannot check whether the HSM slot holds a KEK")
                     }
                 }
             }
         }
-        lock(&self.held).iter().filter(|(_, held)| **held).map(|(kek, _)| *kek).collect()
+        lock(&self.keks_in_slot).iter().filter(|(_, held)| **held).map(|(kek, _)| *kek).collect()
     }
 
     /// Publishes whether the HSM slot has the required KEKs, and points the HSM health check at the
     /// active KEK.
-    fn keep_watch(&self, facts: &Facts) {
-        self.unwrapper.tell(facts.holds_active(), facts.able());
+    fn publish_slot_state(&self, facts: &ObservedState) {
+        self.unwrapper.report_keks(facts.holds_active(), facts.holds_required_keks());
         if let Some(active) = facts.epoch(facts.cluster.active_epoch)
-            && facts.held.contains(&active.kek)
+            && facts.keks_in_slot.contains(&active.kek)
         {
             let mut watched = lock(&self.canary);
             if *watched != Some(active.kek) {
@@ -208,9 +220,9 @@ impl Inner {
 }
 
 /// Returns whether `member` is this node's record and has outdated addresses or an outdated zone.
-fn is_elsewhere(node: &NodeInfo, member: &Member) -> bool {
+fn has_moved(node: &NodeInfo, member: &Member) -> bool {
     member.node == node.id
-        && member.standing != Standing::Removed
+        && member.standing != MembershipState::Removed
         && (member.api_address != node.api_address
             || member.peer_address != node.peer_address
             || member.zone != node.zone)

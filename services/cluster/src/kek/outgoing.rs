@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Broken, EpochState, KekEpoch, Member, Records, Standing, view};
+use model::{EpochState, KekEpoch, Member, MembershipState, Records, StateReadError, view};
 use model_types::{Epoch, KeyId, NodeId, Revision, Time, Version};
 use serde::{Deserialize, Serialize};
 
-use super::observed_state::{Facts, Under};
+use super::observed_state::{ObservedState, VersionCounts};
 use crate::metrics::{
     EXPOSED_VERSIONS, KEK_AGE_SECONDS, KEK_DAMAGED_VERSIONS, KEK_EPOCH, KEK_OUTGOING_VERSIONS,
     KEK_WRAPS,
@@ -14,7 +14,7 @@ use crate::metrics::{
 
 /// An old KEK epoch that is being retired, or is retired but still needed.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub struct Outgoing {
+pub struct OutgoingEpoch {
     pub epoch: Epoch,
     pub state: EpochState,
     /// The number of key versions still wrapped under this KEK.
@@ -35,9 +35,9 @@ pub struct Outgoing {
 
 /// A draining or retired KEK epoch, as recorded in the replicated state.
 #[derive(Clone, Debug)]
-pub(crate) struct Departing {
+pub(crate) struct OldEpoch {
     epoch: KekEpoch,
-    under: Under,
+    under: VersionCounts,
     retired_at: Option<Revision>,
 }
 
@@ -46,14 +46,14 @@ pub(crate) fn under(
     records: &impl Records,
     epoch: Epoch,
     damaged: &BTreeSet<(KeyId, Version)>,
-) -> Result<Under, Broken> {
+) -> Result<VersionCounts, StateReadError> {
     let mut stuck = 0;
     for (key, version) in damaged {
         let held = view::version(records, *key, *version)?;
         let wrapped = held.as_ref().and_then(|held| held.wrapped.as_ref());
         stuck += u64::from(wrapped.is_some_and(|blob| blob.epoch == epoch));
     }
-    Ok(Under { all: view::count_under(records, epoch)?, damaged: stuck })
+    Ok(VersionCounts { all: view::count_under_epoch(records, epoch)?, damaged: stuck })
 }
 
 /// Returns the draining and retired KEK epochs.
@@ -61,11 +61,11 @@ pub(crate) fn departing(
     records: &impl Records,
     epochs: &[KekEpoch],
     damaged: &BTreeSet<(KeyId, Version)>,
-) -> Result<Vec<Departing>, Broken> {
+) -> Result<Vec<OldEpoch>, StateReadError> {
     let mut found = Vec::new();
     let goes = |state| matches!(state, EpochState::Draining | EpochState::Retired);
     for epoch in epochs.iter().filter(|epoch| goes(epoch.state)) {
-        found.push(Departing {
+        found.push(OldEpoch {
             epoch: epoch.clone(),
             under: under(records, epoch.epoch, damaged)?,
             retired_at: view::retired_at(records, epoch.epoch)?,
@@ -77,16 +77,18 @@ pub(crate) fn departing(
 /// Determines what still depends on each old KEK epoch, and omits the epochs that nothing depends
 /// on.
 pub(crate) fn outgoing(
-    departing: Vec<Departing>,
+    departing: Vec<OldEpoch>,
     members: &[Member],
     keeps: &BTreeMap<NodeId, u64>,
     last_backup: Option<u64>,
-) -> Vec<Outgoing> {
+) -> Vec<OutgoingEpoch> {
     // Ignore removed nodes, which can no longer be asked to destroy a KEK.
     let is_member = |node: &NodeId| {
-        members.iter().any(|member| member.node == *node && member.standing != Standing::Removed)
+        members
+            .iter()
+            .any(|member| member.node == *node && member.standing != MembershipState::Removed)
     };
-    let outgoing = departing.into_iter().map(|Departing { epoch, under, retired_at }| {
+    let outgoing = departing.into_iter().map(|OldEpoch { epoch, under, retired_at }| {
         let holds = |index: u64| match (epoch.state, retired_at) {
             (EpochState::Retired, Some(Revision(retired_at))) => index < retired_at,
             // Older releases did not record when an epoch was retired, so its dependents are
@@ -96,7 +98,7 @@ pub(crate) fn outgoing(
         };
         let held_by = epoch.acknowledged.difference(&epoch.forgotten).copied();
         let kept_by = keeps.iter().filter(|(_, from)| holds(**from)).map(|(node, _)| *node);
-        Outgoing {
+        OutgoingEpoch {
             epoch: epoch.epoch,
             state: epoch.state,
             versions: under.all,
@@ -108,20 +110,20 @@ pub(crate) fn outgoing(
             in_backup: last_backup.is_some_and(holds),
         }
     });
-    let needed = |one: &Outgoing| {
+    let needed = |one: &OutgoingEpoch| {
         one.versions > 0 || !one.held_by.is_empty() || !one.kept_by.is_empty() || one.in_backup
     };
     outgoing.filter(needed).collect()
 }
 
 /// Updates the KEK metrics.
-pub(crate) fn publish(facts: &Facts, exposed: u64) {
+pub(crate) fn publish_metrics(facts: &ObservedState, exposed: u64) {
     KEK_EPOCH.set(facts.cluster.active_epoch.0);
     KEK_WRAPS.set(facts.wraps.all);
     let made_at = facts.epoch(facts.cluster.active_epoch).map_or(Time(0), |epoch| epoch.made_at);
     KEK_AGE_SECONDS.set(facts.now.0.saturating_sub(made_at.0) / 1000);
     let (left, damaged) = facts
-        .under
+        .version_counts
         .values()
         .fold((0, 0), |(left, damaged), under| (left + under.all, damaged + under.damaged));
     KEK_OUTGOING_VERSIONS.set(left);
@@ -136,7 +138,7 @@ mod tests {
     use super::*;
     use crate::test_members::{member, statement};
 
-    fn departing(state: EpochState, forgotten: &[u64], retired_at: Option<u64>) -> Departing {
+    fn departing(state: EpochState, forgotten: &[u64], retired_at: Option<u64>) -> OldEpoch {
         let nodes = |list: &[u64]| list.iter().copied().map(NodeId).collect();
         let epoch = KekEpoch {
             epoch: Epoch(1),
@@ -149,18 +151,18 @@ mod tests {
             made_by: NodeId(1),
             made_at: Time(0),
         };
-        Departing { epoch, under: Under::default(), retired_at: retired_at.map(Revision) }
+        OldEpoch { epoch, under: VersionCounts::default(), retired_at: retired_at.map(Revision) }
     }
 
     #[test]
     fn an_epoch_is_shown_while_something_needs_it() {
         let mut members: Vec<_> = (1..=3).map(|node| member(&statement(node), &[])).collect();
         let keeps = BTreeMap::from([(NodeId(1), 90), (NodeId(2), 110)]);
-        let shown = |one: &Departing, members: &[Member], at: u64| {
+        let shown = |one: &OldEpoch, members: &[Member], at: u64| {
             outgoing(vec![one.clone()], members, &keeps, Some(at)).pop()
         };
-        let under = Under { all: 4, damaged: 0 };
-        let moving = Departing { under, ..departing(EpochState::Draining, &[], None) };
+        let under = VersionCounts { all: 4, damaged: 0 };
+        let moving = OldEpoch { under, ..departing(EpochState::Draining, &[], None) };
         let seen = shown(&moving, &members, 200).expect("versions are under it");
         assert_eq!((seen.slots, seen.kept_by.len(), seen.in_backup), (3, 2, true));
 
@@ -171,7 +173,7 @@ mod tests {
         assert!(!shown(&retired, &members, 100).expect("a slot holds it").in_backup);
 
         // Once node 3 is removed and node 1 has purged its log, nothing depends on the old KEK.
-        members[2].standing = Standing::Removed;
+        members[2].standing = MembershipState::Removed;
         let purged = BTreeMap::from([(NodeId(1), 100)]);
         assert_eq!(outgoing(vec![retired], &members, &purged, None), []);
     }

@@ -19,13 +19,13 @@ const BATCHES_PER_SECOND: usize = 10;
 
 /// Limits the rate of background key wrapping. Clones share the limit.
 #[derive(Clone, Debug)]
-pub(crate) struct Pace {
+pub(crate) struct WrapRateLimiter {
     handles: Handles,
     /// The earliest time at which the next batch may start.
     next: Arc<Mutex<Option<Instant>>>,
 }
 
-impl Pace {
+impl WrapRateLimiter {
     pub(crate) fn new(handles: Handles) -> Self {
         Self { handles, next: Arc::default() }
     }
@@ -36,7 +36,7 @@ impl Pace {
     }
 
     /// Waits until the rate limit allows another batch, and charges `blobs` keys against it.
-    pub(crate) async fn take(&self, rate: u32, blobs: usize) {
+    pub(crate) async fn acquire(&self, rate: u32, blobs: usize) {
         if rate == 0 {
             return;
         }
@@ -53,7 +53,7 @@ impl Pace {
 }
 
 /// Returns the number of keys to wrap per batch at the given rate.
-pub(crate) fn batch(rate: u32) -> usize {
+pub(crate) fn batch_size(rate: u32) -> usize {
     match rate {
         0 => BATCH_MAX,
         rate => (rate as usize / BATCHES_PER_SECOND).clamp(1, BATCH_MAX),

@@ -5,28 +5,28 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
-use model::{KekEpoch, RetireEpoch, Standing, SwitchFormat};
+use model::{KekEpoch, MembershipState, RetireEpoch, SwitchFormat};
 use model_types::{Epoch, NodeId};
 use pipeline::{Error, NodeInfo};
 use tokio::time::Instant;
 use transport::Peers;
-use wrapping::{Unwrapper, unserved};
+use wrapping::{Unwrapper, hsm_error};
 
-use super::bulk_rotation::Renewal;
-use super::generator::Maker;
-use super::observed_state::Facts;
-use super::observer::Observer;
+use super::bulk_rotation::BulkRotator;
+use super::generator::EpochGenerator;
+use super::observed_state::ObservedState;
+use super::observer::StateObserver;
 use super::rewrap::Rewrapper;
-use super::steps::{Step, next_steps};
+use super::steps::{ReconcileStep, next_steps};
 use super::{exposures, succession};
 use crate::handles::Handles;
 use crate::leadership::Leadership;
-use crate::peer::reporter::{Report, Reporter};
-use crate::wake::Wake;
+use crate::peer::reporter::{MemberReport, MemberReporter};
+use crate::wake::ReconcilerWaker;
 
 /// How often the reconciler checks the state if nothing wakes it sooner.
-const LOOK: Duration = Duration::from_millis(200);
-const LIMIT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_MIN: Duration = Duration::from_millis(250);
 const RETRY_MAX: Duration = Duration::from_secs(10);
 
@@ -35,44 +35,44 @@ pub(crate) struct Reconciler {
     pub(crate) handles: Handles,
     pub(crate) unwrapper: Unwrapper,
     pub(crate) peers: Peers,
-    pub(crate) reporter: Reporter,
+    pub(crate) reporter: MemberReporter,
     pub(crate) leadership: Leadership,
-    pub(crate) observer: Observer,
-    pub(crate) maker: Maker,
+    pub(crate) observer: StateObserver,
+    pub(crate) generator: EpochGenerator,
     pub(crate) rewrapper: Rewrapper,
-    pub(crate) renewal: Renewal,
-    pub(crate) wake: Wake,
+    pub(crate) rotator: BulkRotator,
+    pub(crate) wake: ReconcilerWaker,
 }
 
 /// Steps that failed, and when they may be tried again.
 #[derive(Default)]
-struct Failures(BTreeMap<Step, (Instant, Duration)>);
+struct StepBackoff(BTreeMap<ReconcileStep, (Instant, Duration)>);
 
-impl Failures {
-    fn bars(&self, step: Step) -> bool {
+impl StepBackoff {
+    fn is_backing_off(&self, step: ReconcileStep) -> bool {
         self.0.get(&step).is_some_and(|(until, _)| *until > Instant::now())
     }
 
-    fn note(&mut self, step: Step) {
+    fn record_failure(&mut self, step: ReconcileStep) {
         let wait = self.0.get(&step).map_or(RETRY_MIN, |(_, wait)| (*wait * 2).min(RETRY_MAX));
         self.0.insert(step, (Instant::now() + wait, wait));
     }
 
-    fn clear(&mut self, step: Step) {
+    fn clear(&mut self, step: ReconcileStep) {
         self.0.remove(&step);
     }
 }
 
 impl Reconciler {
-    pub(crate) async fn keep(self) {
+    pub(crate) async fn run(self) {
         let mut leader = self.handles.local.watch_leader();
-        let mut failures = Failures::default();
+        let mut failures = StepBackoff::default();
         let mut known = BTreeSet::new();
         loop {
             let worked = match self.observer.gather().await {
                 Ok(Some(facts)) => {
-                    known = self.forget_departed(&facts, &known);
-                    self.pass(&facts, &mut failures).await
+                    known = self.disconnect_removed(&facts, &known);
+                    self.run_next_step(&facts, &mut failures).await
                 }
                 Ok(None) => false,
                 Err(error) => {
@@ -86,16 +86,16 @@ impl Reconciler {
             }
             tokio::select! {
                 _ = leader.changed() => {}
-                () = self.wake.called() => {}
-                () = tokio::time::sleep(LOOK) => {}
+                () = self.wake.notified() => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
             }
         }
     }
 
     /// Tries the pending steps in order until one succeeds. Returns whether any did.
-    async fn pass(&self, facts: &Facts, failures: &mut Failures) -> bool {
+    async fn run_next_step(&self, facts: &ObservedState, failures: &mut StepBackoff) -> bool {
         for step in next_steps(facts) {
-            if failures.bars(step) {
+            if failures.is_backing_off(step) {
                 continue;
             }
             match self.perform(facts, step).await {
@@ -105,7 +105,7 @@ impl Reconciler {
                 }
                 Err(error) => {
                     tracing::warn!(?step, %error, "a step failed and will be retried");
-                    failures.note(step);
+                    failures.record_failure(step);
                 }
             }
         }
@@ -114,65 +114,71 @@ impl Reconciler {
 
     /// Closes this node's connections to newly removed members. Their requests are already being
     /// rejected.
-    fn forget_departed(&self, facts: &Facts, known: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    fn disconnect_removed(
+        &self,
+        facts: &ObservedState,
+        known: &BTreeSet<NodeId>,
+    ) -> BTreeSet<NodeId> {
         let removed: BTreeSet<NodeId> = facts
             .members
             .iter()
-            .filter(|member| member.standing == Standing::Removed)
+            .filter(|member| member.standing == MembershipState::Removed)
             .map(|member| member.node)
             .collect();
         for node in removed.difference(known) {
-            self.peers.forget(node.0);
+            self.peers.disconnect(node.0);
         }
         removed
     }
 
-    async fn perform(&self, facts: &Facts, step: Step) -> Result<(), Error> {
-        let (replica, until) = (&self.handles.replica, Instant::now() + LIMIT);
+    async fn perform(&self, facts: &ObservedState, step: ReconcileStep) -> Result<(), Error> {
+        let (replica, until) = (&self.handles.replica, Instant::now() + STEP_TIMEOUT);
         let epoch = |number: Epoch| {
             facts.epoch(number).ok_or_else(|| Error::Internal(format!("no epoch {number}")))
         };
         match step {
-            Step::Move => self.say_where().await,
-            Step::Accept(number) => self.accept(epoch(number)?).await,
-            Step::Acknowledge(number) => self.acknowledge(number).await,
-            Step::Destroy(number) => self.destroy(epoch(number)?).await,
-            Step::HandOver => match self.leadership.fit_successor().await {
+            ReconcileStep::ReportAddress => self.report_address().await,
+            ReconcileStep::Accept(number) => self.accept(epoch(number)?).await,
+            ReconcileStep::Acknowledge(number) => self.acknowledge(number).await,
+            ReconcileStep::Destroy(number) => self.destroy(epoch(number)?).await,
+            ReconcileStep::HandOver => match self.leadership.fit_successor().await {
                 Some(node) => self.leadership.yield_to(node, until).await,
                 None => Err(Error::WrongState("no other voter is fit to lead".into())),
             },
-            Step::Dismiss(node) => {
+            ReconcileStep::RemoveFromRaft(node) => {
                 let removed = replica.remove(node, until).await;
-                self.peers.forget(node.0);
+                self.peers.disconnect(node.0);
                 tracing::info!(node = node.0, "removed from the cluster");
                 changed(removed)
             }
-            Step::SwitchFormat(to) => {
+            ReconcileStep::SwitchFormat(to) => {
                 self.handles.system.commit(SwitchFormat { to }, until).await?;
                 tracing::info!(format = to, "switched to a newer state format");
                 Ok(())
             }
-            Step::AddLearner(node) => {
+            ReconcileStep::AddLearner(node) => {
                 let added = replica.add_learner(node, until).await;
                 if added.is_ok() {
                     tracing::info!(node = node.0, "added a new member as a learner");
                 }
                 changed(added)
             }
-            Step::MakeEpoch => {
-                let made = self.maker.propose(facts, until).await?;
+            ReconcileStep::MakeEpoch => {
+                let made = self.generator.propose(facts, until).await?;
                 if let Some(due) = facts.rotation_due() {
                     tracing::info!(epoch = made.epoch.0, ?due, "started an automatic KEK rotation");
                 }
                 Ok(())
             }
-            Step::Promote(node) => {
+            ReconcileStep::Promote(node) => {
                 let promoted = replica.promote(node, until).await;
                 tracing::info!(node = node.0, "promoting a learner to voter");
                 changed(promoted)
             }
-            Step::Rewrap(number) => self.rewrapper.turn(epoch(number)?, until).await,
-            Step::Retire(number) => {
+            ReconcileStep::Rewrap(number) => {
+                self.rewrapper.run_time_slice(epoch(number)?, until).await
+            }
+            ReconcileStep::Retire(number) => {
                 self.handles.system.commit(RetireEpoch { epoch: number }, until).await?;
                 tracing::info!(
                     epoch = number.0,
@@ -180,22 +186,24 @@ impl Reconciler {
                 );
                 Ok(())
             }
-            Step::RotateSucceeded => succession::rotate(&self.renewal, until).await,
-            Step::RotateExposed(node) => exposures::rotate(&self.renewal, node, until).await,
+            ReconcileStep::RotateInherited => succession::rotate(&self.rotator, until).await,
+            ReconcileStep::RotateExposed(node) => {
+                exposures::rotate(&self.rotator, node, until).await
+            }
         }
     }
 
-    async fn say_where(&self) -> Result<(), Error> {
+    async fn report_address(&self) -> Result<(), Error> {
         let NodeInfo { api_address, peer_address, zone, .. } = self.handles.local.node().clone();
-        self.reporter.tell(Report::Moved { api_address, peer_address, zone }).await?;
-        self.observer.settled(|facts| !facts.moved).await
+        self.reporter.send(MemberReport::Moved { api_address, peer_address, zone }).await?;
+        self.observer.wait_until(|facts| !facts.moved).await
     }
 
     async fn accept(&self, epoch: &KekEpoch) -> Result<(), Error> {
         let share = epoch.shares.get(&self.handles.local.node_id()).cloned().unwrap_or_default();
         let (slot, kek) = (self.unwrapper.slot(), hsm::KekId(epoch.kek.0));
-        slot.accept_share(kek, share, epoch.canary.clone()).await.map_err(unserved)?;
-        self.observer.note(epoch.kek, true);
+        slot.import_kek(kek, share, epoch.canary.clone()).await.map_err(hsm_error)?;
+        self.observer.set_kek_present(epoch.kek, true);
         tracing::info!(epoch = epoch.epoch.0, "the slot holds the KEK");
         if epoch.acknowledged.contains(&self.handles.local.node_id()) {
             return Ok(());
@@ -206,20 +214,20 @@ impl Reconciler {
     /// Reports that this node imported the KEK, and waits until the report is applied locally so
     /// that the next pass does not repeat it.
     async fn acknowledge(&self, epoch: Epoch) -> Result<(), Error> {
-        self.reporter.tell(Report::Acknowledged(epoch)).await?;
+        self.reporter.send(MemberReport::Acknowledged(epoch)).await?;
         let me = self.handles.local.node_id();
         let acknowledged = |epoch: &KekEpoch| epoch.acknowledged.contains(&me);
-        self.observer.settled(|facts| facts.epoch(epoch).is_none_or(acknowledged)).await
+        self.observer.wait_until(|facts| facts.epoch(epoch).is_none_or(acknowledged)).await
     }
 
     async fn destroy(&self, epoch: &KekEpoch) -> Result<(), Error> {
-        self.unwrapper.slot().forget(hsm::KekId(epoch.kek.0)).await.map_err(unserved)?;
-        self.observer.note(epoch.kek, false);
+        self.unwrapper.slot().destroy_kek(hsm::KekId(epoch.kek.0)).await.map_err(hsm_error)?;
+        self.observer.set_kek_present(epoch.kek, false);
         tracing::info!(epoch = epoch.epoch.0, "the slot destroyed the KEK");
-        self.reporter.tell(Report::Forgot(epoch.epoch)).await?;
+        self.reporter.send(MemberReport::Forgot(epoch.epoch)).await?;
         let (me, number) = (self.handles.local.node_id(), epoch.epoch);
         let forgotten = |epoch: &KekEpoch| epoch.forgotten.contains(&me);
-        self.observer.settled(|facts| facts.epoch(number).is_none_or(forgotten)).await
+        self.observer.wait_until(|facts| facts.epoch(number).is_none_or(forgotten)).await
     }
 }
 

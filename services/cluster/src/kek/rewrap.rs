@@ -6,70 +6,74 @@
 
 use std::time::Duration;
 
-use model::{KekEpoch, Reject, Rewrap, RewrappedVersion, Wrapped, view};
+use model::{KekEpoch, Reject, Rewrap, RewrappedVersion, WrappedMaterial, view};
 use model_types::{Epoch, KeyId, Version};
 use pipeline::Error;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
-use wrapping::{Bound, Unwrapper};
+use wrapping::{KeyBinding, Unwrapper};
 
-use super::damaged::Damaged;
-use super::rate_limit::{Pace, batch};
+use super::damaged::DamagedVersions;
+use super::rate_limit::{WrapRateLimiter, batch_size};
 use crate::handles::Handles;
 use crate::metrics::KEK_REWRAPPED;
 
-const TURN: Duration = Duration::from_millis(250);
-/// The number of concurrent HSM calls, each with `CHUNK` keys. This keeps the HSM busy but delays
+const TIME_SLICE: Duration = Duration::from_millis(250);
+/// The number of concurrent HSM calls, each with `KEYS_PER_CALL` keys. This keeps the HSM busy but delays
 /// client requests by less than a millisecond.
-const LANES: usize = 4;
-const CHUNK: usize = 4;
+const MAX_CONCURRENT_CALLS: usize = 4;
+const KEYS_PER_CALL: usize = 4;
 /// How many batches may be committing while the next is prepared.
-const COMMITS: usize = 2;
+const MAX_PENDING_COMMITS: usize = 2;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Rewrapper {
     handles: Handles,
     unwrapper: Unwrapper,
-    pace: Pace,
-    damaged: Damaged,
+    rate_limiter: WrapRateLimiter,
+    damaged: DamagedVersions,
 }
 
 /// A wrapped key version and the metadata that its AAD binds it to.
-type Found = (Bound, Wrapped);
+type RewrapItem = (KeyBinding, WrappedMaterial);
 
 /// The active KEK epoch, the key versions to rewrap, and the cursor for the next batch.
-type Page = (KekEpoch, Vec<Found>, Option<(KeyId, Version)>);
+type RewrapBatch = (KekEpoch, Vec<RewrapItem>, Option<(KeyId, Version)>);
 
 impl Rewrapper {
     pub(crate) fn new(
         handles: Handles,
         unwrapper: Unwrapper,
-        pace: Pace,
-        damaged: Damaged,
+        rate_limiter: WrapRateLimiter,
+        damaged: DamagedVersions,
     ) -> Self {
-        Self { handles, unwrapper, pace, damaged }
+        Self { handles, unwrapper, rate_limiter, damaged }
     }
 
     /// Rewraps key versions under the active KEK for one time slice. The commit is a
     /// compare-and-set: a version changed concurrently is skipped, and picked up later if
     /// necessary.
-    pub(crate) async fn turn(&self, from: &KekEpoch, until: Instant) -> Result<(), Error> {
-        let (ends, mut after) = (Instant::now() + TURN, None);
+    pub(crate) async fn run_time_slice(
+        &self,
+        from: &KekEpoch,
+        until: Instant,
+    ) -> Result<(), Error> {
+        let (ends, mut after) = (Instant::now() + TIME_SLICE, None);
         let mut committing = JoinSet::new();
         while Instant::now() < ends {
-            let rate = self.pace.rate()?;
-            let (active, found, last) = self.under(from, after, batch(rate))?;
+            let rate = self.rate_limiter.rate()?;
+            let (active, found, last) = self.next_batch(from, after, batch_size(rate))?;
             let Some(last) = last else { break };
             after = Some(last);
-            self.pace.take(rate, found.len()).await;
-            let items = self.move_over(from, &active, found).await?;
-            if committing.len() >= COMMITS
+            self.rate_limiter.acquire(rate, found.len()).await;
+            let items = self.rewrap_batch(from, &active, found).await?;
+            if committing.len() >= MAX_PENDING_COMMITS
                 && let Some(committed) = committing.join_next().await
             {
                 joined(committed)?;
             }
             let (rewrapper, from) = (self.clone(), from.epoch);
-            committing.spawn(async move { rewrapper.commit_moved(from, items, until).await });
+            committing.spawn(async move { rewrapper.commit_batch(from, items, until).await });
         }
         while let Some(committed) = committing.join_next().await {
             joined(committed)?;
@@ -79,16 +83,16 @@ impl Rewrapper {
 
     /// Returns the next batch of key versions wrapped under `from`, skipping those known to be
     /// damaged.
-    fn under(
+    fn next_batch(
         &self,
         from: &KekEpoch,
         after: Option<(KeyId, Version)>,
         limit: usize,
-    ) -> Result<Page, Error> {
+    ) -> Result<RewrapBatch, Error> {
         let damaged = self.damaged.all();
         self.handles.local.read(|view| {
             let active = pipeline::active_epoch(view)?;
-            let listed = view::under(view, from.epoch, after, limit)?;
+            let listed = view::versions_under_epoch(view, from.epoch, after, limit)?;
             let last = listed.last().copied();
             let mut found = Vec::with_capacity(listed.len());
             for (id, version) in listed {
@@ -96,12 +100,12 @@ impl Rewrapper {
                     continue;
                 }
                 let key = view::key_by_id(view, id)?;
-                let held = view::version(view, id, version)?;
-                if let (Some(key), Some(held)) = (key, held)
-                    && let Some(wrapped) = &held.wrapped
+                let record = view::version(view, id, version)?;
+                if let (Some(key), Some(record)) = (key, record)
+                    && let Some(wrapped) = &record.wrapped
                 {
                     found.push((
-                        Bound::of(self.handles.local.lineage(), &key, version),
+                        KeyBinding::for_version(self.handles.local.lineage(), &key, version),
                         wrapped.clone(),
                     ));
                 }
@@ -112,24 +116,25 @@ impl Rewrapper {
 
     /// Rewraps a batch with concurrent HSM calls. Versions that fail to unwrap are recorded as
     /// damaged and left unchanged.
-    async fn move_over(
+    async fn rewrap_batch(
         &self,
         from: &KekEpoch,
         active: &KekEpoch,
-        found: Vec<Found>,
+        found: Vec<RewrapItem>,
     ) -> Result<Vec<RewrappedVersion>, Error> {
         let keks = (wrapping::kek(from), wrapping::kek(active));
-        let mut chunks = found.chunks(CHUNK).map(<[Found]>::to_vec).collect::<Vec<_>>().into_iter();
-        let (mut lanes, mut items) = (JoinSet::new(), Vec::with_capacity(found.len()));
+        let mut chunks =
+            found.chunks(KEYS_PER_CALL).map(<[RewrapItem]>::to_vec).collect::<Vec<_>>().into_iter();
+        let (mut calls, mut items) = (JoinSet::new(), Vec::with_capacity(found.len()));
         loop {
-            for chunk in chunks.by_ref().take(LANES - lanes.len()) {
+            for chunk in chunks.by_ref().take(MAX_CONCURRENT_CALLS - calls.len()) {
                 let slot = self.unwrapper.slot().clone();
-                lanes.spawn(async move {
+                calls.spawn(async move {
                     let moved = wrapping::rewrap(&slot, keks, &chunk).await;
                     moved.map(|moved| (chunk, moved))
                 });
             }
-            let Some(moved) = lanes.join_next().await else { return Ok(items) };
+            let Some(moved) = calls.join_next().await else { return Ok(items) };
             let (chunk, moved) = joined(moved)?;
             for ((bound, _), wrapped) in chunk.into_iter().zip(moved) {
                 let (key, version) = (bound.key, bound.version);
@@ -141,7 +146,7 @@ impl Rewrapper {
         }
     }
 
-    async fn commit_moved(
+    async fn commit_batch(
         &self,
         from: Epoch,
         items: Vec<RewrappedVersion>,

@@ -7,15 +7,15 @@
 #[cfg(test)]
 mod tests;
 
-use model::{EpochState, Standing};
+use model::{EpochState, MembershipState};
 use model_types::{Epoch, MemberRole, NodeId};
 
-use super::observed_state::Facts;
+use super::observed_state::ObservedState;
 
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
-pub(crate) enum Step {
+pub(crate) enum ReconcileStep {
     // Steps that every node performs.
-    Move,
+    ReportAddress,
     /// Import this node's copy of the KEK into its HSM slot, and report that to the leader.
     Accept(Epoch),
     Acknowledge(Epoch),
@@ -23,7 +23,7 @@ pub(crate) enum Step {
     Destroy(Epoch),
     // Steps that only the leader performs.
     HandOver,
-    Dismiss(NodeId),
+    RemoveFromRaft(NodeId),
     SwitchFormat(u16),
     AddLearner(NodeId),
     MakeEpoch,
@@ -31,27 +31,27 @@ pub(crate) enum Step {
     Rewrap(Epoch),
     Retire(Epoch),
     /// Rotate the keys inherited from the previous cluster after a restore or recovery.
-    RotateSucceeded,
+    RotateInherited,
     /// Rotate the keys exposed by the loss of the given node's HSM.
     RotateExposed(NodeId),
 }
 
 /// Returns the pending steps, most urgent first.
-pub(crate) fn next_steps(facts: &Facts) -> Vec<Step> {
+pub(crate) fn next_steps(facts: &ObservedState) -> Vec<ReconcileStep> {
     let mut steps = own_steps(facts);
-    if facts.leads {
+    if facts.is_leader {
         steps.extend(leader_steps(facts));
     }
     steps
 }
 
-fn own_steps(facts: &Facts) -> Vec<Step> {
+fn own_steps(facts: &ObservedState) -> Vec<ReconcileStep> {
     let mut steps = Vec::new();
     if facts.moved {
-        steps.push(Step::Move);
+        steps.push(ReconcileStep::ReportAddress);
     }
     for epoch in &facts.epochs {
-        let held = facts.held.contains(&epoch.kek);
+        let held = facts.keks_in_slot.contains(&epoch.kek);
         let acknowledged = epoch.acknowledged.contains(&facts.me);
         match epoch.state {
             EpochState::Distributing | EpochState::Active | EpochState::Draining => {
@@ -59,14 +59,14 @@ fn own_steps(facts: &Facts) -> Vec<Step> {
                 let offered = epoch.shares.contains_key(&facts.me)
                     && facts.statements.contains_key(&epoch.made_by);
                 if offered && !held {
-                    steps.push(Step::Accept(epoch.epoch));
+                    steps.push(ReconcileStep::Accept(epoch.epoch));
                 } else if offered && !acknowledged {
-                    steps.push(Step::Acknowledge(epoch.epoch));
+                    steps.push(ReconcileStep::Acknowledge(epoch.epoch));
                 }
             }
             EpochState::Retired | EpochState::Abandoned => {
                 if held || (acknowledged && !epoch.forgotten.contains(&facts.me)) {
-                    steps.push(Step::Destroy(epoch.epoch));
+                    steps.push(ReconcileStep::Destroy(epoch.epoch));
                 }
             }
         }
@@ -74,48 +74,52 @@ fn own_steps(facts: &Facts) -> Vec<Step> {
     steps
 }
 
-fn leader_steps(facts: &Facts) -> Vec<Step> {
+fn leader_steps(facts: &ObservedState) -> Vec<ReconcileStep> {
     let mut steps = Vec::new();
     let in_raft =
         |node: &NodeId| facts.raft.voters.contains(node) || facts.raft.learners.contains(node);
     for member in facts.members.iter().filter(|member| in_raft(&member.node)) {
-        if member.standing == Standing::Removed {
+        if member.standing == MembershipState::Removed {
             let out = member.node == facts.me;
-            steps.push(if out { Step::HandOver } else { Step::Dismiss(member.node) });
+            steps.push(if out {
+                ReconcileStep::HandOver
+            } else {
+                ReconcileStep::RemoveFromRaft(member.node)
+            });
         }
     }
-    steps.extend(facts.next_format().map(Step::SwitchFormat));
-    for member in facts.believed().filter(|member| !in_raft(&member.node)) {
-        steps.push(Step::AddLearner(member.node));
+    steps.extend(facts.next_format().map(ReconcileStep::SwitchFormat));
+    for member in facts.verified_members().filter(|member| !in_raft(&member.node)) {
+        steps.push(ReconcileStep::AddLearner(member.node));
     }
     if facts.slot_healthy && facts.needs_epoch() {
-        steps.push(Step::MakeEpoch);
+        steps.push(ReconcileStep::MakeEpoch);
     }
     if !facts.raft.joint {
         steps.extend(
             facts
-                .believed()
+                .verified_members()
                 .filter(|member| member.role == MemberRole::Voter && facts.may_vote(member.node))
-                .map(|member| Step::Promote(member.node)),
+                .map(|member| ReconcileStep::Promote(member.node)),
         );
     }
     for epoch in facts.epochs.iter().filter(|epoch| epoch.state == EpochState::Draining) {
-        let under = facts.under(epoch.epoch);
+        let under = facts.version_counts(epoch.epoch);
         if under.all == 0 {
-            steps.push(Step::Retire(epoch.epoch));
-        } else if under.all > under.damaged && facts.slot_healthy && facts.opens(epoch) {
-            steps.push(Step::Rewrap(epoch.epoch));
+            steps.push(ReconcileStep::Retire(epoch.epoch));
+        } else if under.all > under.damaged && facts.slot_healthy && facts.can_rewrap(epoch) {
+            steps.push(ReconcileStep::Rewrap(epoch.epoch));
         }
     }
-    if facts.slot_healthy && facts.rotates() {
-        steps.push(Step::RotateSucceeded);
+    if facts.slot_healthy && facts.should_rotate_inherited_keys() {
+        steps.push(ReconcileStep::RotateInherited);
     }
     if facts.slot_healthy && facts.holds_active() {
         let active = facts.cluster.active_epoch;
         let next = facts.exposures.iter().find(|exposure| {
             exposure.rotation.finished_at.is_none() && !exposure.epochs.contains(&active)
         });
-        steps.extend(next.map(|exposure| Step::RotateExposed(exposure.node)));
+        steps.extend(next.map(|exposure| ReconcileStep::RotateExposed(exposure.node)));
     }
     steps
 }

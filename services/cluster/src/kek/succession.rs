@@ -8,14 +8,14 @@ use model::{RotateSucceeded, Succession, view};
 use pipeline::{Error, active_epoch};
 use tokio::time::Instant;
 
-use super::bulk_rotation::{Renewal, next_keys};
+use super::bulk_rotation::{BulkRotator, next_keys};
 use crate::metrics::{SUCCESSION_KEYS, SUCCESSION_KEYS_ROTATED};
 
 /// Rotates the next batch of keys inherited from the old cluster. System keys are only rewrapped
 /// under the new KEK, so that their signatures stay valid.
-pub(crate) async fn rotate(renewal: &Renewal, until: Instant) -> Result<(), Error> {
-    let rate = renewal.pace.rate()?;
-    let (last, keys, epoch) = renewal.handles.local.read(|view| {
+pub(crate) async fn rotate(rotator: &BulkRotator, until: Instant) -> Result<(), Error> {
+    let rate = rotator.rate_limiter.rate()?;
+    let (last, keys, epoch) = rotator.handles.local.read(|view| {
         let last = view::successions(view)?.pop();
         let after = last.as_ref().and_then(|last| last.rotation.upto);
         let keys = next_keys(view, after, rate)?;
@@ -24,12 +24,12 @@ pub(crate) async fn rotate(renewal: &Renewal, until: Instant) -> Result<(), Erro
     let Some(last) = last else { return Ok(()) };
     let upto = keys.last().map(|key| key.id);
     let passed = keys.len() as u64;
-    let items = renewal.next_versions(keys, &epoch, rate).await?;
+    let items = rotator.next_versions(keys, &epoch, rate).await?;
     let change = RotateSucceeded { upto, passed, items };
-    if !renewal.give_next_versions(change, until).await? {
+    if !rotator.commit_versions(change, until).await? {
         return Ok(());
     }
-    show(&last, passed);
+    publish_metrics(&last, passed);
     if upto.is_none() {
         tracing::info!(
             keys = last.rotation.passed,
@@ -39,7 +39,7 @@ pub(crate) async fn rotate(renewal: &Renewal, until: Instant) -> Result<(), Erro
     Ok(())
 }
 
-fn show(last: &Succession, passed: u64) {
+fn publish_metrics(last: &Succession, passed: u64) {
     SUCCESSION_KEYS.set(last.rotation.keys);
     SUCCESSION_KEYS_ROTATED.set(last.rotation.passed + passed);
 }

@@ -8,26 +8,26 @@ use model::Kit;
 use model_types::KitId;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
-use trust::{KitStatement, Pinned, Refused};
+use trust::{KitStatement, StatementError, TrustRoot};
 
 /// Caches the result of verifying the recovery kits against the current operator keys.
 #[derive(Debug, Default)]
-pub(crate) struct BelievedKits {
-    pinned: Option<Arc<Pinned>>,
+pub(crate) struct VerifiedKitCache {
+    pinned: Option<Arc<TrustRoot>>,
     records: Vec<Kit>,
     kits: BTreeMap<KitId, KitStatement>,
 }
 
-impl BelievedKits {
+impl VerifiedKitCache {
     /// Returns the verified recovery kits. Signatures are rechecked only when the kits or the
     /// operators change.
-    pub(crate) fn of(
+    pub(crate) fn get(
         &mut self,
-        pinned: &Arc<Pinned>,
+        pinned: &Arc<TrustRoot>,
         records: &[Kit],
     ) -> BTreeMap<KitId, KitStatement> {
         if self.pinned.as_ref() != Some(pinned) || self.records != records {
-            let kits = believed(pinned, records);
+            let kits = verify_kits(pinned, records);
             *self = Self { pinned: Some(Arc::clone(pinned)), records: records.to_vec(), kits };
         }
         self.kits.clone()
@@ -48,7 +48,7 @@ pub struct KitSummary {
 /// Returns the recovery kits that have enough operator signatures and a usable public key. Others
 /// are ignored, so an attacker who can write the state can neither add a kit nor block a KEK
 /// rotation with one.
-fn believed(pinned: &Pinned, kits: &[Kit]) -> BTreeMap<KitId, KitStatement> {
+fn verify_kits(pinned: &TrustRoot, kits: &[Kit]) -> BTreeMap<KitId, KitStatement> {
     kits.iter()
         .filter_map(|kit| match check_kit(pinned, kit) {
             Ok(statement) => Some((statement.id, statement)),
@@ -67,26 +67,26 @@ pub(crate) fn kit_id(kit: &Kit) -> Option<KitId> {
 
 /// Why the KEK cannot be wrapped to a recovery kit.
 #[derive(Debug, Error)]
-pub(crate) enum NoKit {
+pub(crate) enum InvalidKit {
     #[error(transparent)]
-    Unsigned(#[from] Refused),
+    Unsigned(#[from] StatementError),
     #[error("its key: {0}")]
     Key(HsmError),
 }
 
-pub(crate) fn check_kit(pinned: &Pinned, kit: &Kit) -> Result<KitStatement, NoKit> {
+pub(crate) fn check_kit(pinned: &TrustRoot, kit: &Kit) -> Result<KitStatement, InvalidKit> {
     let statement = pinned.verify_kit(&kit.statement, &kit.signatures)?;
-    hsm::check_recipient(&statement.public).map_err(NoKit::Key)?;
+    hsm::check_recipient(&statement.public).map_err(InvalidKit::Key)?;
     Ok(statement)
 }
 
 /// Summarizes the verified recovery kits, including whether the active KEK is wrapped to each.
 pub(crate) fn kit_summaries(
-    pinned: &Pinned,
+    pinned: &TrustRoot,
     kits: &[Kit],
     active: &BTreeMap<KitId, Vec<u8>>,
 ) -> Vec<KitSummary> {
-    believed(pinned, kits)
+    verify_kits(pinned, kits)
         .into_values()
         .map(|KitStatement { id, name, threshold, shares, .. }| KitSummary {
             id,
@@ -100,7 +100,7 @@ pub(crate) fn kit_summaries(
 
 #[cfg(test)]
 mod tests {
-    use crypto::kit::KitPrivate;
+    use crypto::kit::KitPrivateKey;
     use model_types::Time;
     use trust::Signature;
 
@@ -108,9 +108,9 @@ mod tests {
     use crate::test_members::{LINEAGE, operators};
 
     #[test]
-    fn a_kit_is_believed_as_soon_as_whoever_signed_for_it_is_an_operator() {
+    fn kit_is_trusted_once_its_signer_becomes_an_operator() {
         let (kit, (_, before), (keys, after)) =
-            (KitPrivate::generate().unwrap(), operators(1, 1), operators(1, 1));
+            (KitPrivateKey::generate().unwrap(), operators(1, 1), operators(1, 1));
         let (id, public) = (KitId(kit.id()), kit.public().to_vec());
         let name = "offsite".into();
         let statement =
@@ -118,8 +118,8 @@ mod tests {
         let bytes = keys[0].sign(crypto::sign::KIT, &statement).to_vec();
         let signatures = vec![Signature { by: keys[0].public().0, bytes }];
         let records = [Kit { statement, signatures, pinned_at: Time(0) }];
-        let mut known = BelievedKits::default();
-        assert!(known.of(&Arc::new(before), &records).is_empty());
-        assert!(known.of(&Arc::new(after), &records).contains_key(&id));
+        let mut known = VerifiedKitCache::default();
+        assert!(known.get(&Arc::new(before), &records).is_empty());
+        assert!(known.get(&Arc::new(after), &records).contains_key(&id));
     }
 }

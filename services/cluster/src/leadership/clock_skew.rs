@@ -9,35 +9,35 @@ use crate::lock::lock;
 
 /// A node with more clock skew than this should not lead, because expiry and scheduled actions
 /// follow the leader's clock.
-const FAR_MS: u64 = 30_000;
+const MAX_SKEW_MS: u64 = 30_000;
 /// At least three clock readings are needed. With two that disagree, it is impossible to tell which
 /// is wrong.
-const WITNESSES: usize = 3;
+const MIN_READINGS: usize = 3;
 
 /// The members whose clocks were skewed at the last check. Clones share state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Clocks(Arc<Mutex<BTreeSet<NodeId>>>);
+pub(crate) struct SkewDetector(Arc<Mutex<BTreeSet<NodeId>>>);
 
-impl Clocks {
-    pub(crate) fn is_wrong(&self, node: NodeId) -> bool {
+impl SkewDetector {
+    pub(crate) fn is_skewed(&self, node: NodeId) -> bool {
         lock(&self.0).contains(&node)
     }
 
     /// Compares simultaneous clock readings. Returns each skewed member's offset from the median in
     /// milliseconds, positive if ahead.
     pub(crate) fn compare(&self, readings: &BTreeMap<NodeId, Time>) -> BTreeMap<NodeId, i64> {
-        let wrong = wrong(readings);
+        let wrong = find_skewed(readings);
         *lock(&self.0) = wrong.keys().copied().collect();
         wrong
     }
 
-    pub(crate) fn forget(&self) {
+    pub(crate) fn clear(&self) {
         lock(&self.0).clear();
     }
 }
 
-fn wrong(readings: &BTreeMap<NodeId, Time>) -> BTreeMap<NodeId, i64> {
-    if readings.len() < WITNESSES {
+fn find_skewed(readings: &BTreeMap<NodeId, Time>) -> BTreeMap<NodeId, i64> {
+    if readings.len() < MIN_READINGS {
         return BTreeMap::new();
     }
     let mut sorted: Vec<u64> = readings.values().map(|time| time.0).collect();
@@ -45,7 +45,7 @@ fn wrong(readings: &BTreeMap<NodeId, Time>) -> BTreeMap<NodeId, i64> {
     let median = sorted[(sorted.len() - 1) / 2];
     let ahead =
         readings.iter().map(|(node, time)| (*node, time.0.cast_signed() - median.cast_signed()));
-    ahead.filter(|(_, ahead)| ahead.unsigned_abs() > FAR_MS).collect()
+    ahead.filter(|(_, ahead)| ahead.unsigned_abs() > MAX_SKEW_MS).collect()
 }
 
 #[cfg(test)]
@@ -62,12 +62,14 @@ mod tests {
             (&[1_000_000, 1_000_001, 1_300_000, 1_300_001], &[(3, 299_999), (4, 300_000)]),
         ] {
             let readings = (1..).map(NodeId).zip(readings.iter().copied().map(Time)).collect();
-            let clocks = Clocks::default();
+            let clocks = SkewDetector::default();
             let found = clocks.compare(&readings);
             let expected: BTreeMap<_, _> =
                 expected.iter().map(|(node, ahead)| (NodeId(*node), *ahead)).collect();
             assert_eq!(found, expected);
-            assert!(readings.keys().all(|node| clocks.is_wrong(*node) == found.contains_key(node)));
+            assert!(
+                readings.keys().all(|node| clocks.is_skewed(*node) == found.contains_key(node))
+            );
         }
     }
 }

@@ -14,23 +14,23 @@ use wrapping::Unwrapper;
 use crate::handles::Handles;
 use crate::leadership::Leadership;
 use crate::metrics::CARETAKER;
-use crate::status::condition::Condition;
+use crate::status::condition::NodeCondition;
 
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a leader may be unfit before it hands over. Importing a new KEK takes a moment, which
 /// should not cause a leader change.
-const GRACE: Duration = Duration::from_millis(500);
+const UNFIT_GRACE_PERIOD: Duration = Duration::from_millis(500);
 /// The delay between attempts to transfer leadership.
-const AGAIN: Duration = Duration::from_secs(1);
+const HAND_OVER_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay between attempts to transfer leadership to a voter whose status is unknown.
-const GUESS_AGAIN: Duration = Duration::from_secs(10);
+const BLIND_HAND_OVER_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Prevents this node from leading while it is unhealthy, cordoned or draining.
 #[derive(Debug)]
-pub(crate) struct Fitness {
+pub(crate) struct FitnessMonitor {
     handles: Handles,
     unwrapper: Unwrapper,
-    condition: Condition,
+    condition: NodeCondition,
     leadership: Leadership,
     /// An unhealthy node campaigns only after the cluster has had no leader for this long.
     caretaker_after: Duration,
@@ -38,7 +38,7 @@ pub(crate) struct Fitness {
 
 /// The inputs for deciding whether this node may campaign or should hand over leadership.
 #[derive(Clone, Copy, Debug)]
-struct Vitals {
+struct FitnessInputs {
     /// How long this node has been unfit to lead, or `None` if it is fit.
     unfit_for: Option<Duration>,
     leads: bool,
@@ -52,80 +52,81 @@ struct Decision {
     hand_over: bool,
 }
 
-fn decide(vitals: &Vitals) -> Decision {
+fn decide(vitals: &FitnessInputs) -> Decision {
     let Some(unfit_for) = vitals.unfit_for else {
         return Decision { may_campaign: true, hand_over: false };
     };
     let abandoned = vitals.leaderless_for.is_some_and(|span| span >= vitals.caretaker_after);
-    Decision { may_campaign: abandoned, hand_over: vitals.leads && unfit_for >= GRACE }
+    Decision { may_campaign: abandoned, hand_over: vitals.leads && unfit_for >= UNFIT_GRACE_PERIOD }
 }
 
 /// The state that the monitoring loop carries between checks.
 #[derive(Default)]
-struct Remembered {
+struct MonitorState {
     unfit_since: Option<Instant>,
     leaderless_since: Option<Instant>,
     may_campaign: Option<bool>,
     caretaker: bool,
     /// Whether the last attempt to transfer leadership failed.
     stuck: bool,
-    tried: Option<Instant>,
-    guessed: Option<Instant>,
+    last_attempt: Option<Instant>,
+    last_blind_attempt: Option<Instant>,
 }
 
-impl Fitness {
+impl FitnessMonitor {
     pub(crate) fn new(
         handles: Handles,
         unwrapper: Unwrapper,
-        condition: Condition,
+        condition: NodeCondition,
         leadership: Leadership,
         caretaker_after: Duration,
     ) -> Self {
         Self { handles, unwrapper, condition, leadership, caretaker_after }
     }
 
-    pub(crate) async fn keep(self) {
+    pub(crate) async fn run(self) {
         let mut health = self.unwrapper.slot().health();
-        let mut remembered = Remembered::default();
+        let mut state = MonitorState::default();
         loop {
-            self.handles.system.learn_recent_uses().await;
-            self.look(&mut remembered).await;
+            self.handles.system.load_recent_operations().await;
+            self.check(&mut state).await;
             tokio::select! {
-                () = tokio::time::sleep(LOOK) => {}
+                () = tokio::time::sleep(POLL_INTERVAL) => {}
                 Ok(()) = health.changed() => {}
             }
         }
     }
 
-    async fn look(&self, remembered: &mut Remembered) {
+    async fn check(&self, state: &mut MonitorState) {
         let now = Instant::now();
-        let (fit, leader) = (self.condition.is_fit(), self.handles.local.leader());
+        let (fit, leader) = (self.condition.is_fit_to_lead(), self.handles.local.leader());
         let leads = leader == Some(self.handles.local.node_id());
         let since = |before: Option<Instant>, over: bool| (!over).then(|| before.unwrap_or(now));
-        remembered.unfit_since = since(remembered.unfit_since, fit);
-        remembered.leaderless_since = since(remembered.leaderless_since, leader.is_some());
-        let decision = decide(&Vitals {
-            unfit_for: remembered.unfit_since.map(|since| now - since),
+        state.unfit_since = since(state.unfit_since, fit);
+        state.leaderless_since = since(state.leaderless_since, leader.is_some());
+        let decision = decide(&FitnessInputs {
+            unfit_for: state.unfit_since.map(|since| now - since),
             leads,
-            leaderless_for: remembered.leaderless_since.map(|since| now - since),
+            leaderless_for: state.leaderless_since.map(|since| now - since),
             caretaker_after: self.caretaker_after,
         });
-        if remembered.may_campaign != Some(decision.may_campaign) {
-            self.handles.replica.may_campaign(decision.may_campaign);
+        if state.may_campaign != Some(decision.may_campaign) {
+            self.handles.replica.set_may_campaign(decision.may_campaign);
             tracing::info!(
                 may_campaign = decision.may_campaign,
                 fit,
                 "this node's eligibility for leadership changed"
             );
-            remembered.may_campaign = Some(decision.may_campaign);
+            state.may_campaign = Some(decision.may_campaign);
         }
-        if decision.hand_over && remembered.tried.is_none_or(|at| now - at >= AGAIN) {
-            remembered.tried = Some(now);
-            self.hand_over(remembered).await;
+        if decision.hand_over && state.last_attempt.is_none_or(|at| now - at >= HAND_OVER_INTERVAL)
+        {
+            state.last_attempt = Some(now);
+            self.hand_over(state).await;
         }
         let caretaker = leads && !self.unwrapper.can_unwrap();
         CARETAKER.set(caretaker);
-        match (remembered.caretaker, caretaker) {
+        match (state.caretaker, caretaker) {
             (false, true) => tracing::warn!(
                 "this node leads as caretaker: reads, revocations and membership changes still \
                  work, but cryptographic operations are rejected until an HSM slot is usable"
@@ -133,19 +134,20 @@ impl Fitness {
             (true, false) => tracing::info!(leads, "this node is no longer a caretaker"),
             (true, true) | (false, false) => {}
         }
-        remembered.caretaker = caretaker;
+        state.caretaker = caretaker;
     }
 
-    async fn hand_over(&self, remembered: &mut Remembered) {
+    async fn hand_over(&self, state: &mut MonitorState) {
         let stuck = self.leadership.hand_over().await.is_none();
-        if stuck && !remembered.stuck {
+        if stuck && !state.stuck {
             tracing::warn!("this node should not lead, but no other voter can take over");
         }
-        remembered.stuck = stuck;
-        let rested = remembered.guessed.is_none_or(|at| at.elapsed() >= GUESS_AGAIN);
-        if stuck && !self.unwrapper.is_healthy() && rested {
-            remembered.guessed = Some(Instant::now());
-            self.leadership.hand_over_unasked().await;
+        state.stuck = stuck;
+        let may_retry =
+            state.last_blind_attempt.is_none_or(|at| at.elapsed() >= BLIND_HAND_OVER_INTERVAL);
+        if stuck && !self.unwrapper.is_healthy() && may_retry {
+            state.last_blind_attempt = Some(Instant::now());
+            self.leadership.hand_over_without_status().await;
         }
     }
 }
@@ -155,9 +157,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_leads() {
+    fn unfit_node_campaigns_only_as_a_last_resort() {
         let ms = |millis: u64| Some(Duration::from_millis(millis));
-        for (story, unfit_for, leads, leaderless_for, may_campaign, hand_over) in [
+        for (case, unfit_for, leads, leaderless_for, may_campaign, hand_over) in [
             ("fit", None, false, None, true, false),
             ("fit and leading", None, true, None, true, false),
             ("fit and leaderless", None, false, ms(9_000), true, false),
@@ -168,8 +170,8 @@ mod tests {
             ("unfit, nobody leads for long", ms(600), false, ms(1_500), true, false),
         ] {
             let caretaker_after = Duration::from_millis(1_500);
-            let vitals = Vitals { unfit_for, leads, leaderless_for, caretaker_after };
-            assert_eq!(decide(&vitals), Decision { may_campaign, hand_over }, "{story}");
+            let vitals = FitnessInputs { unfit_for, leads, leaderless_for, caretaker_after };
+            assert_eq!(decide(&vitals), Decision { may_campaign, hand_over }, "{case}");
         }
     }
 }

@@ -10,31 +10,31 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{AcknowledgeEpoch, Reject, Standing, Tick, view};
+use model::{AcknowledgeEpoch, MembershipState, Reject, Tick, view};
 use model_types::{KeyId, MemberRole, NodeId, Time, Version};
-use pipeline::{Error, Kept};
+use pipeline::{ClockUpdate, Error};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Leadership;
 use crate::handles::Handles;
-use crate::peer::client::Messenger;
-use crate::protocol::{Message, Reply};
-use crate::status::condition::{Setting, Warnings};
+use crate::peer::client::PeerClient;
+use crate::protocol::{MemberRequest, MemberResponse};
+use crate::status::condition::{WarningKind, Warnings};
 
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The shorter poll interval used after scheduled key actions ran, since more may be due.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-const TICK: Duration = Duration::from_secs(20);
-const READING: Duration = Duration::from_millis(500);
-const LIMIT: Duration = Duration::from_secs(5);
+const BACKLOG_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const TICK_INTERVAL: Duration = Duration::from_secs(20);
+const RPC_TIMEOUT: Duration = Duration::from_millis(500);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of scheduled key destructions to look up and log per tick.
-const LOGGED: usize = 100;
+const MAX_LOGGED_DESTRUCTIONS: usize = 100;
 
 #[derive(Debug)]
 pub(crate) struct LogClock {
     handles: Handles,
-    messenger: Messenger,
+    peer_client: PeerClient,
     leadership: Leadership,
     warnings: Warnings,
 }
@@ -42,51 +42,51 @@ pub(crate) struct LogClock {
 impl LogClock {
     pub(crate) fn new(
         handles: Handles,
-        messenger: Messenger,
+        peer_client: PeerClient,
         leadership: Leadership,
         warnings: Warnings,
     ) -> Self {
-        Self { handles, messenger, leadership, warnings }
+        Self { handles, peer_client, leadership, warnings }
     }
 
-    pub(crate) async fn keep(self) {
+    pub(crate) async fn run(self) {
         let mut leader = self.handles.local.watch_leader();
         let mut ticked: Option<(u64, Instant)> = None;
         loop {
             let term = leader
                 .borrow_and_update()
                 .filter(|(_, node)| *node == self.handles.local.node_id());
-            let mut pause = LOOK;
+            let mut pause = POLL_INTERVAL;
             if let Some((term, _)) = term {
-                let fresh =
-                    ticked.is_some_and(|(in_term, at)| in_term == term && at.elapsed() < TICK);
+                let fresh = ticked
+                    .is_some_and(|(in_term, at)| in_term == term && at.elapsed() < TICK_INTERVAL);
                 let due = self.destructions_due();
                 let is_due = !due.is_empty() || self.has_dates_due();
                 if !fresh || is_due {
-                    match self.tick(Instant::now() + LIMIT).await {
+                    match self.tick(Instant::now() + COMMIT_TIMEOUT).await {
                         Ok(_) => {
                             ticked = Some((term, Instant::now()));
                             self.log_destroyed(due);
-                            pause = if is_due { LOOK_AGAIN } else { LOOK };
+                            pause = if is_due { BACKLOG_POLL_INTERVAL } else { POLL_INTERVAL };
                         }
                         Err(error) => {
                             tracing::debug!(%error, "failed to advance the replicated clock")
                         }
                     }
                 }
-                if self.leadership.clocks.is_wrong(self.handles.local.node_id()) {
+                if self.leadership.clocks.is_skewed(self.handles.local.node_id()) {
                     self.leadership.hand_over_to_right_clock().await;
                 }
             } else {
-                self.leadership.clocks.forget();
-                self.warnings.tell(Setting::Clock, Ok::<_, String>(()));
+                self.leadership.clocks.clear();
+                self.warnings.report(WarningKind::Clock, Ok::<_, String>(()));
             }
             tokio::select! {
                 _ = leader.changed() => {}
                 // A proposal was rejected because the replicated clock is far behind real time.
-                () = self.handles.system.log_time().is_needed() => {
-                    let outcome = self.tick(Instant::now() + LIMIT).await;
-                    self.handles.system.log_time().tell(outcome);
+                () = self.handles.system.log_time().update_requested() => {
+                    let outcome = self.tick(Instant::now() + COMMIT_TIMEOUT).await;
+                    self.handles.system.log_time().report(outcome);
                 }
                 () = tokio::time::sleep(pause) => {}
             }
@@ -94,13 +94,13 @@ impl LogClock {
     }
 
     /// Advances the replicated clock to the median of the voters' clocks.
-    async fn tick(&self, until: Instant) -> Result<Kept, Error> {
+    async fn tick(&self, until: Instant) -> Result<ClockUpdate, Error> {
         let readings = self.readings().await?;
-        self.compare(&readings);
+        self.check_skew(&readings);
         match self.handles.system.propose_once(Tick { readings }, until).await? {
             // An uninitialized cluster has no replicated clock to advance.
-            Ok(()) | Err(Reject::Uninitialised) => Ok(Kept::Up),
-            Err(Reject::ClockUnwitnessed) => self.nudge(until).await,
+            Ok(()) | Err(Reject::Uninitialised) => Ok(ClockUpdate::Current),
+            Err(Reject::ClockUnwitnessed) => self.advance_with_noop(until).await,
             Err(reject) => Err(reject.into()),
         }
     }
@@ -108,12 +108,12 @@ impl LogClock {
     /// Commits a no-op when too few voters report their clocks. Any log entry advances the
     /// replicated clock by up to a minute, which keeps it from lagging so far that proposals are
     /// rejected.
-    async fn nudge(&self, until: Instant) -> Result<Kept, Error> {
+    async fn advance_with_noop(&self, until: Instant) -> Result<ClockUpdate, Error> {
         let epoch = self.handles.local.read(|view| pipeline::active_epoch(view))?.epoch;
         let change = AcknowledgeEpoch { epoch, node: self.handles.local.node_id() };
         match self.handles.system.propose_once(change, until).await? {
-            Ok(_) => Ok(Kept::Up),
-            Err(Reject::ClockAhead { .. }) => Ok(Kept::Behind),
+            Ok(_) => Ok(ClockUpdate::Current),
+            Err(Reject::ClockAhead { .. }) => Ok(ClockUpdate::Behind),
             Err(reject) => Err(reject.into()),
         }
     }
@@ -121,50 +121,57 @@ impl LogClock {
     /// Reads the clocks of all voters that respond.
     async fn readings(&self) -> Result<BTreeMap<NodeId, Time>, Error> {
         let members = self.handles.local.read(|view| view::members(view))?;
-        let mut asked = JoinSet::new();
+        let mut requests = JoinSet::new();
         for member in members {
-            let votes = member.role == MemberRole::Voter && member.standing != Standing::Removed;
+            let votes =
+                member.role == MemberRole::Voter && member.standing != MembershipState::Removed;
             if votes && member.node != self.handles.local.node_id() {
-                let messenger = self.messenger.clone();
-                asked.spawn(async move {
-                    (member.node, messenger.call(member.node, &Message::Clock, READING).await)
+                let peer_client = self.peer_client.clone();
+                requests.spawn(async move {
+                    (
+                        member.node,
+                        peer_client.call(member.node, &MemberRequest::Clock, RPC_TIMEOUT).await,
+                    )
                 });
             }
         }
         let mut readings =
             BTreeMap::from([(self.handles.local.node_id(), self.handles.local.now())]);
-        while let Some(answer) = asked.join_next().await {
-            if let Ok((node, Ok(Reply::Clock(time)))) = answer {
+        while let Some(answer) = requests.join_next().await {
+            if let Ok((node, Ok(MemberResponse::Clock(time)))) = answer {
                 readings.insert(node, time);
             }
         }
         Ok(readings)
     }
 
-    fn compare(&self, readings: &BTreeMap<NodeId, Time>) {
+    fn check_skew(&self, readings: &BTreeMap<NodeId, Time>) {
         let wrong = self.leadership.clocks.compare(readings);
         let name = |node: &NodeId| {
             let member = self.handles.local.read(|view| view::member(view, *node)).ok().flatten();
             member.map_or_else(|| format!("node {node}"), |member| member.name)
         };
-        let told = wrong.iter().map(|(node, ahead)| {
+        let warning = wrong.iter().map(|(node, ahead)| {
             let (seconds, way) =
                 (ahead.unsigned_abs() / 1000, if *ahead > 0 { "ahead of" } else { "behind" });
             format!("the clock of {} is {seconds} s {way} the others", name(node))
         });
-        let told = told.collect::<Vec<_>>().join(", ");
-        let told = if told.is_empty() { Ok(()) } else { Err(told + ": synchronise it") };
-        self.warnings.tell(Setting::Clock, told);
+        let warning = warning.collect::<Vec<_>>().join(", ");
+        let warning = if warning.is_empty() { Ok(()) } else { Err(warning + ": synchronise it") };
+        self.warnings.report(WarningKind::Clock, warning);
     }
 
     fn has_dates_due(&self) -> bool {
         let now = self.handles.local.now();
-        self.handles.local.read(|view| view::has_dates_due(view, now)).unwrap_or_default()
+        self.handles.local.read(|view| view::has_transitions_due(view, now)).unwrap_or_default()
     }
 
     fn destructions_due(&self) -> Vec<(KeyId, Option<Version>)> {
         let now = self.handles.local.now();
-        let due = self.handles.local.read(|view| view::destructions_due(view, now, LOGGED));
+        let due = self
+            .handles
+            .local
+            .read(|view| view::destructions_due(view, now, MAX_LOGGED_DESTRUCTIONS));
         due.unwrap_or_default()
     }
 

@@ -16,51 +16,59 @@ mod tracker;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Standing, view};
+use model::{MembershipState, view};
 use model_types::NodeId;
 use pipeline::Error;
 
-use self::quorum::{Seats, Verdict, spare};
-use self::tracker::Book;
-use crate::auto_bootstrap::Scaling;
+use self::quorum::{DrainDecision, VoterStatuses, decide_drain};
+use self::tracker::DrainTracker;
+use crate::auto_bootstrap::ScaleDown;
 use crate::handles::Handles;
 use crate::leadership::Leadership;
-use crate::peer::client::{Leader, Messenger};
-use crate::protocol::{Errand, Intent, Leave, LeavingAnswer, LeavingErrand, Waits};
-use crate::status::condition::Condition;
-use crate::status::poller::{FAN_OUT, Surveyor};
+use crate::peer::client::{LeaderLocation, PeerClient};
+use crate::protocol::{DrainBlockers, DrainPhase, DrainResponse, DrainRpc, DrainStatus, PeerRpc};
+use crate::status::condition::NodeCondition;
+use crate::status::poller::{BROADCAST_TIMEOUT, StatusPoller};
 
 /// Requests permission for this node to stop and, on the leader, grants it to others.
 #[derive(Clone, Debug)]
-pub struct Leaving {
+pub struct DrainCoordinator {
     handles: Handles,
-    messenger: Messenger,
-    condition: Condition,
-    surveyor: Surveyor,
+    peer_client: PeerClient,
+    condition: NodeCondition,
+    status_poller: StatusPoller,
     leadership: Leadership,
-    scaling: Scaling,
+    scaling: ScaleDown,
     /// Locked during each decision, so that concurrent drain requests are serialized.
-    book: Arc<tokio::sync::Mutex<Book>>,
+    tracker: Arc<tokio::sync::Mutex<DrainTracker>>,
 }
 
-impl Leaving {
+impl DrainCoordinator {
     pub(crate) fn new(
         handles: Handles,
-        messenger: Messenger,
-        condition: Condition,
-        surveyor: Surveyor,
+        peer_client: PeerClient,
+        condition: NodeCondition,
+        status_poller: StatusPoller,
         leadership: Leadership,
-        scaling: Scaling,
+        scaling: ScaleDown,
     ) -> Self {
-        Self { handles, messenger, condition, surveyor, leadership, scaling, book: Arc::default() }
+        Self {
+            handles,
+            peer_client,
+            condition,
+            status_poller,
+            leadership,
+            scaling,
+            tracker: Arc::default(),
+        }
     }
 
     /// Requests permission for this node to stop. The error explains what blocks the drain and how
     /// to resolve it. The request expires unless the caller repeats it every few seconds.
-    pub async fn leave(&self) -> Result<(), Waits> {
-        let notice = self.condition.notice();
-        notice.tell();
-        if notice.is_let_go() || !self.is_voter() {
+    pub async fn request_drain(&self) -> Result<(), DrainBlockers> {
+        let drain = self.condition.drain_state();
+        drain.request();
+        if drain.is_granted() || !self.is_voter() {
             return Ok(());
         }
         // Hand over leadership first, since stopping a follower is less disruptive.
@@ -69,90 +77,91 @@ impl Leaving {
         {
             self.leadership.hand_over_to(successor).await;
         }
-        let answer = match self.ask_leader().await {
-            Err(Error::NotLeader { .. } | Error::Internal(_)) => self.decide_alone().await,
+        let answer = match self.request_from_leader().await {
+            Err(Error::NotLeader { .. } | Error::Internal(_)) => self.decide_locally().await,
             answered => answered,
         };
-        let waits = match answer {
-            Ok(LeavingAnswer::Go { by }) if notice.go_by_word_of(by) => {
+        let blockers = match answer {
+            Ok(DrainResponse::Granted { by }) if drain.accept_grant_from(by) => {
                 tracing::info!(%by, "this node may now stop");
                 return Ok(());
             }
-            Ok(LeavingAnswer::Wait(waits)) => waits,
-            Ok(LeavingAnswer::Go { .. } | LeavingAnswer::Standing(_)) => {
-                because("the leader has changed")
+            Ok(DrainResponse::Wait(blockers)) => blockers,
+            Ok(DrainResponse::Granted { .. } | DrainResponse::Status(_)) => {
+                blocked_by("the leader has changed")
             }
-            Err(error) => because(&format!("the leader did not answer the drain request: {error}")),
+            Err(error) => {
+                blocked_by(&format!("the leader did not answer the drain request: {error}"))
+            }
         };
-        notice.wait(waits.clone());
-        Err(waits)
+        drain.set_blocked(blockers.clone());
+        Err(blockers)
     }
 
-    async fn ask_leader(&self) -> Result<LeavingAnswer, Error> {
-        match self.messenger.leader()? {
-            Leader::Here => self.decide(self.handles.local.node_id()).await,
-            Leader::There(leader) => {
-                self.messenger.errand(leader, &Errand::Leaving(LeavingErrand::MayEnd)).await
+    async fn request_from_leader(&self) -> Result<DrainResponse, Error> {
+        match self.peer_client.leader()? {
+            LeaderLocation::Local => self.decide(self.handles.local.node_id()).await,
+            LeaderLocation::Remote(leader) => {
+                self.peer_client.rpc(leader, &PeerRpc::Drain(DrainRpc::RequestStop)).await
             }
         }
     }
 
     /// Returns the draining members and what blocks each from stopping.
-    pub(crate) async fn told(&self) -> BTreeMap<NodeId, Waits> {
-        let mut said = self.heard(|| Errand::Leaving(LeavingErrand::Look)).await;
-        said.insert(self.handles.local.node_id(), self.said());
-        let told = said.into_iter().filter(|(_, said)| said.intent != Intent::Stays);
-        told.map(|(node, said)| (node, said.waits.unwrap_or_default())).collect()
+    pub(crate) async fn draining_members(&self) -> BTreeMap<NodeId, DrainBlockers> {
+        let mut reported = self.poll_statuses(|| PeerRpc::Drain(DrainRpc::Inspect)).await;
+        reported.insert(self.handles.local.node_id(), self.own_status());
+        let draining =
+            reported.into_iter().filter(|(_, reported)| reported.intent != DrainPhase::Idle);
+        draining.map(|(node, reported)| (node, reported.waits.unwrap_or_default())).collect()
     }
 
-    pub(crate) async fn answer(
-        &self,
-        from: NodeId,
-        errand: LeavingErrand,
-    ) -> Result<LeavingAnswer, Error> {
-        match errand {
-            LeavingErrand::Look => Ok(LeavingAnswer::Standing(self.said())),
-            LeavingErrand::Standing => {
-                self.condition.notice().asked_by(from);
-                Ok(LeavingAnswer::Standing(self.said()))
+    pub(crate) async fn handle(&self, from: NodeId, rpc: DrainRpc) -> Result<DrainResponse, Error> {
+        match rpc {
+            DrainRpc::Inspect => Ok(DrainResponse::Status(self.own_status())),
+            DrainRpc::Poll => {
+                self.condition.drain_state().record_poll(from);
+                Ok(DrainResponse::Status(self.own_status()))
             }
-            LeavingErrand::MayEnd => self.decide(from).await,
+            DrainRpc::RequestStop => self.decide(from).await,
         }
     }
 
     fn is_voter(&self) -> bool {
         let me = self.handles.local.node_id();
         let member = self.handles.local.read(|view| view::member(view, me)).ok().flatten();
-        member.is_none_or(|member| member.standing != Standing::Removed)
+        member.is_none_or(|member| member.standing != MembershipState::Removed)
             && self.handles.replica.status().voters.iter().any(|half| half.contains(&me))
     }
 
-    fn said(&self) -> Leave {
-        self.condition.notice().said(self.condition.is_draining())
+    fn own_status(&self) -> DrainStatus {
+        self.condition.drain_state().status(self.condition.is_draining())
     }
 
     /// Decides on the leader whether a member may stop.
-    async fn decide(&self, asks: NodeId) -> Result<LeavingAnswer, Error> {
-        let mut book = self.book.lock().await;
+    async fn decide(&self, requester: NodeId) -> Result<DrainResponse, Error> {
+        let mut tracker = self.tracker.lock().await;
         if !self.handles.local.is_leader() {
             return Err(Error::NotLeader { leader: self.handles.local.leader() });
         }
-        let seats = self.seats(&mut book).await?;
-        match spare(&seats.halves, &seats.coming, asks) {
-            Verdict::AllEnd => {}
-            Verdict::Spared => {
-                if let Some(waits) = self.hold_for_scale_down(&seats, asks).await? {
-                    return Ok(LeavingAnswer::Wait(waits));
+        let voters = self.poll_voters(&mut tracker).await?;
+        match decide_drain(&voters.halves, &voters.pending_voters, requester) {
+            DrainDecision::AllStopping => {}
+            DrainDecision::Allowed => {
+                if let Some(blockers) = self.hold_for_scale_down(&voters, requester).await? {
+                    return Ok(DrainResponse::Wait(blockers));
                 }
                 self.handles.local.barrier().await?;
-                if let Some(run) = seats.runs.get(&asks) {
-                    book.let_go(asks, *run);
+                if let Some(run) = voters.runs.get(&requester) {
+                    tracker.grant(requester, *run);
                 }
             }
-            Verdict::Waits(missing) => return Ok(LeavingAnswer::Wait(seats.in_words(missing))),
+            DrainDecision::Blocked(missing) => {
+                return Ok(DrainResponse::Wait(voters.describe(missing)));
+            }
         }
-        tracing::info!(node = %asks, "granted a member permission to stop");
-        Ok(LeavingAnswer::Go { by: self.handles.local.node_id() })
+        tracing::info!(node = %requester, "granted a member permission to stop");
+        Ok(DrainResponse::Granted { by: self.handles.local.node_id() })
     }
 
     /// A scale-down looks like a restart until the leader reads the new configuration, which Kubernetes
@@ -160,69 +169,78 @@ impl Leaving {
     /// removed. Otherwise stopped pods would count towards the size of the quorum.
     async fn hold_for_scale_down(
         &self,
-        seats: &Seats,
+        voters: &VoterStatuses,
         node: NodeId,
-    ) -> Result<Option<Waits>, Error> {
+    ) -> Result<Option<DrainBlockers>, Error> {
         if !self.scaling.is_configured() {
             return Ok(None);
         }
-        if let Some(waits) = seats.wait_for_released(node) {
-            return Ok(Some(waits));
+        if let Some(blockers) = voters.wait_for_released(node) {
+            return Ok(Some(blockers));
         }
         let is_removed = self.scaling.will_remove(node).await?;
-        Ok(is_removed.then(|| because("it is no longer expected, and is being removed first")))
+        Ok(is_removed.then(|| blocked_by("it is no longer expected, and is being removed first")))
     }
 
     /// Decides locally whether this node may stop. Used when there is no leader, or the leader's
     /// release does not support drain requests.
-    async fn decide_alone(&self) -> Result<LeavingAnswer, Error> {
-        let mut book = self.book.lock().await;
+    async fn decide_locally(&self) -> Result<DrainResponse, Error> {
+        let mut tracker = self.tracker.lock().await;
         let me = self.handles.local.node_id();
-        let mut seats = self.seats(&mut book).await?;
+        let mut voters = self.poll_voters(&mut tracker).await?;
         // Without a leader to order concurrent drains, the lowest node ID goes first.
-        for seat in seats.halves.iter_mut().flatten() {
-            if seat.intent == Intent::Told && seat.node < me {
-                seat.intent = Intent::Goes;
+        for seat in voters.halves.iter_mut().flatten() {
+            if seat.intent == DrainPhase::Requested && seat.node < me {
+                seat.intent = DrainPhase::Stopping;
             }
         }
-        let led = self.handles.local.leader().is_some_and(|leader| seats.older.contains(&leader));
-        match spare(&seats.halves, &seats.coming, me) {
-            Verdict::AllEnd => Ok(LeavingAnswer::Go { by: me }),
-            Verdict::Spared if led => Ok(LeavingAnswer::Go { by: me }),
-            Verdict::Waits(missing) if led => Ok(LeavingAnswer::Wait(seats.in_words(missing))),
-            Verdict::Spared | Verdict::Waits(_) => Ok(LeavingAnswer::Wait(because(
-                self.handles
-                    .local
-                    .leader()
-                    .map_or("no node leads", |_| "the leader did not answer the drain request"),
-            ))),
+        let has_legacy_leader = self
+            .handles
+            .local
+            .leader()
+            .is_some_and(|leader| voters.legacy_members.contains(&leader));
+        match decide_drain(&voters.halves, &voters.pending_voters, me) {
+            DrainDecision::AllStopping => Ok(DrainResponse::Granted { by: me }),
+            DrainDecision::Allowed if has_legacy_leader => Ok(DrainResponse::Granted { by: me }),
+            DrainDecision::Blocked(missing) if has_legacy_leader => {
+                Ok(DrainResponse::Wait(voters.describe(missing)))
+            }
+            DrainDecision::Allowed | DrainDecision::Blocked(_) => {
+                Ok(DrainResponse::Wait(blocked_by(
+                    self.handles
+                        .local
+                        .leader()
+                        .map_or("no node leads", |_| "the leader did not answer the drain request"),
+                )))
+            }
         }
     }
 
     /// Polls the health and drain status of every voter. Once polled, members reject drain grants
     /// from any earlier leader.
-    async fn seats(&self, book: &mut Book) -> Result<Seats, Error> {
-        self.condition.notice().asked_by(self.handles.local.node_id());
-        let heard = self.heard(|| Errand::Leaving(LeavingErrand::Standing));
-        let (survey, mut said) = tokio::join!(self.surveyor.survey(), heard);
+    async fn poll_voters(&self, tracker: &mut DrainTracker) -> Result<VoterStatuses, Error> {
+        self.condition.drain_state().record_poll(self.handles.local.node_id());
+        let polled = self.poll_statuses(|| PeerRpc::Drain(DrainRpc::Poll));
+        let (survey, mut reported) = tokio::join!(self.status_poller.survey(), polled);
         let survey = survey?;
-        said.insert(self.handles.local.node_id(), self.said());
-        book.hear(&survey.nodes, &said);
-        Ok(Seats::of(&survey, &said, book))
+        reported.insert(self.handles.local.node_id(), self.own_status());
+        tracker.update(&survey.nodes, &reported);
+        Ok(VoterStatuses::from_survey(&survey, &reported, tracker))
     }
 
     /// Polls the other members for their drain status. Members on older releases do not support the
     /// RPC and are omitted.
-    async fn heard(&self, errand: fn() -> Errand) -> BTreeMap<NodeId, Leave> {
-        let said = self.messenger.errand_to_others(errand, FAN_OUT).await.into_iter();
-        said.filter_map(|(node, answer)| match answer {
-            LeavingAnswer::Standing(said) => Some((node, said)),
-            LeavingAnswer::Go { .. } | LeavingAnswer::Wait(_) => None,
-        })
-        .collect()
+    async fn poll_statuses(&self, rpc: fn() -> PeerRpc) -> BTreeMap<NodeId, DrainStatus> {
+        let reported = self.peer_client.broadcast_rpc(rpc, BROADCAST_TIMEOUT).await.into_iter();
+        reported
+            .filter_map(|(node, answer)| match answer {
+                DrainResponse::Status(reported) => Some((node, reported)),
+                DrainResponse::Granted { .. } | DrainResponse::Wait(_) => None,
+            })
+            .collect()
     }
 }
 
-fn because(why: &str) -> Waits {
-    Waits { nodes: Vec::new(), why: Some(why.to_owned()) }
+fn blocked_by(why: &str) -> DrainBlockers {
+    DrainBlockers { nodes: Vec::new(), why: Some(why.to_owned()) }
 }

@@ -2,7 +2,7 @@
 //! each other.
 //!
 //! The joining node ([`join`]) trusts only its token, which contains the lineage and a digest of
-//! the operator keys. The cluster ([`Reception`]) trusts the key proved in the TLS handshake, and
+//! the operator keys. The cluster ([`JoinHandler`]) trusts the key proved in the TLS handshake, and
 //! the operator who checks its fingerprint.
 //!
 //! A token only allows a node to request membership, unless operators have signed an admission
@@ -18,10 +18,10 @@ mod replacement;
 mod tokens;
 mod verifier;
 
-pub(crate) use admission::Admissions;
-pub use approval::Approvals;
-pub(crate) use challenge::Challenges;
-pub(crate) use handler::Reception;
-pub use joiner::{Admitted, JoinError, Newcomer, Progress, join, stranger};
-pub(crate) use replacement::Places;
+pub(crate) use admission::AdmissionHandler;
+pub use approval::JoinApprovals;
+pub(crate) use challenge::UnwrapChallenges;
+pub(crate) use handler::JoinHandler;
+pub use joiner::{AdmittedNode, JoinError, JoinProgress, JoiningNode, join, non_member_transport};
+pub(crate) use replacement::ReplacementChecker;
 pub use tokens::{JoinTokens, NewJoinToken};

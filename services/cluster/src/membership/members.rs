@@ -2,38 +2,40 @@
 
 mod fault_tolerance;
 
-pub(crate) use fault_tolerance::{Loss, loses, needed_to_leave};
+pub(crate) use fault_tolerance::{RemovalRisk, is_needed_for_quorum, removal_risk};
 
 use std::time::Duration;
 
-use model::{Asks, Change, EvictLost, Member, SetStanding, Standing, Voter, view};
+use model::{Change, EvictLost, Member, MembershipState, SetStanding, TypedChange, Voter, view};
 use model_types::NodeId;
-use pipeline::{ChangeCluster, Changed, Error, Invocation, Permits, Sight};
+use pipeline::{
+    AuthorizationContext, ChangeCluster, ChangeResponse, Error, Permits, RequestContext,
+};
 use tokio::time::Instant;
 
-use crate::auto_bootstrap::Unattended;
+use crate::auto_bootstrap::AutoAdmission;
 use crate::handles::Handles;
 use crate::leadership::Leadership;
-use crate::status::poller::Surveyor;
+use crate::status::poller::StatusPoller;
 
-const LEAVE: Duration = Duration::from_secs(5);
-const TRANSFER: Duration = Duration::from_secs(5);
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(5);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The number of keys counted per read of the state.
-const COUNTED: usize = 1_000;
+const COUNT_PAGE_SIZE: usize = 1_000;
 
 /// Removes, cordons and uncordons members.
 #[derive(Clone, Debug)]
-pub struct Members {
+pub struct MemberService {
     pub(crate) handles: Handles,
-    pub(crate) surveyor: Surveyor,
+    pub(crate) status_poller: StatusPoller,
     pub(crate) leadership: Leadership,
-    pub(crate) unattended: Unattended,
+    pub(crate) auto_admission: AutoAdmission,
 }
 
 /// Why a node is being removed. `force` allows the removal even if the cluster could then tolerate
 /// no further failure.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Departure {
+pub(crate) enum RemovalKind {
     Removed {
         force: bool,
     },
@@ -43,39 +45,40 @@ pub(crate) enum Departure {
     },
 }
 
-impl Members {
+impl MemberService {
     /// Removes a node permanently. Peers reject it immediately, and it does not receive the next
     /// KEK.
     pub async fn remove(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         node: NodeId,
         force: bool,
-    ) -> Result<Changed<Member>, Error> {
-        let change = SetStanding { node, standing: Standing::Removed };
-        self.depart(invocation, node, Departure::Removed { force }, change).await
+    ) -> Result<ChangeResponse<Member>, Error> {
+        let change = SetStanding { node, standing: MembershipState::Removed };
+        self.remove_member(invocation, node, RemovalKind::Removed { force }, change).await
     }
 
     /// Removes a node whose HSM was lost or stolen.
     pub async fn evict_lost(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         node: NodeId,
         force: bool,
-    ) -> Result<Changed<Member>, Error> {
+    ) -> Result<ChangeResponse<Member>, Error> {
         // Authorize first, so that an unauthorized caller cannot trigger a scan of all keys.
         self.handles.requests.authorize::<ChangeCluster>(invocation).await?.spend();
         let keys = self.count_keys().await?;
-        self.depart(invocation, node, Departure::Lost { force }, EvictLost { node, keys }).await
+        self.remove_member(invocation, node, RemovalKind::Lost { force }, EvictLost { node, keys })
+            .await
     }
 
     async fn count_keys(&self) -> Result<u64, Error> {
         let (mut keys, mut after) = (0, None);
         loop {
             let (counted, last) =
-                self.handles.local.read(|view| view::count_keys(view, after, COUNTED))?;
+                self.handles.local.read(|view| view::count_keys(view, after, COUNT_PAGE_SIZE))?;
             keys += counted as u64;
-            if counted < COUNTED {
+            if counted < COUNT_PAGE_SIZE {
                 return Ok(keys);
             }
             after = last;
@@ -85,24 +88,24 @@ impl Members {
 
     /// Checks that removing the node is safe, then commits `change`. An HSM can be reported lost
     /// even if its node was already removed.
-    async fn depart<C>(
+    async fn remove_member<C>(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         node: NodeId,
-        departure: Departure,
+        departure: RemovalKind,
         change: C,
-    ) -> Result<Changed<Member>, Error>
+    ) -> Result<ChangeResponse<Member>, Error>
     where
-        C: Asks<Receipt = Member> + Into<Change>,
+        C: TypedChange<Receipt = Member> + Into<Change>,
         ChangeCluster: Permits<C::Group>,
     {
-        let (Departure::Removed { force } | Departure::Lost { force }) = departure;
+        let (RemovalKind::Removed { force } | RemovalKind::Lost { force }) = departure;
         let gone = || Error::NotFound(format!("node {node}").into());
-        let find = |view: &Sight<'_>| view::member(view, node)?.ok_or_else(gone);
+        let find = |view: &AuthorizationContext<'_>| view::member(view, node)?.ok_or_else(gone);
         let (permit, seen) =
             self.handles.requests.decide::<ChangeCluster, _>(invocation, find).await?;
-        let lost = matches!(departure, Departure::Lost { .. });
-        if seen.value.standing == Standing::Removed {
+        let lost = matches!(departure, RemovalKind::Lost { .. });
+        if seen.value.standing == MembershipState::Removed {
             // Propose anyway: if this is a retry of the request that removed the node, the state
             // machine replays the original result.
             let done = self.handles.requests.propose(invocation, permit, change).await?;
@@ -111,22 +114,26 @@ impl Members {
             }
             return done.map_err(|_| gone());
         }
-        let survey = self.surveyor.survey().await?;
-        if let Some(why) = loses(&survey.halves, node)
-            && (why == Loss::LastVoter || !(force || lost && why == Loss::Margin))
+        let survey = self.status_poller.survey().await?;
+        if let Some(why) = removal_risk(&survey.halves, node)
+            && (why == RemovalRisk::LastVoter
+                || !(force || lost && why == RemovalRisk::FaultTolerance))
         {
-            let though =
-                if why == Loss::LastVoter { "" } else { "; use `force` to remove it anyway" };
+            let though = if why == RemovalRisk::LastVoter {
+                ""
+            } else {
+                "; use `force` to remove it anyway"
+            };
             return Err(Error::WrongState(format!("{why}{though}").into()));
         }
         if !invocation.dry_run {
-            self.prepare_departure(&survey.halves, node, force).await?;
+            self.prepare_removal(&survey.halves, node, force).await?;
         }
         self.handles.requests.commit(invocation, permit, change).await
     }
 
     /// Performs the removal steps that must happen while the node is still a member.
-    async fn prepare_departure(
+    async fn prepare_removal(
         &self,
         halves: &[Vec<Voter>],
         node: NodeId,
@@ -136,7 +143,7 @@ impl Members {
         // its successor remove it.
         if node == self.handles.local.node_id() {
             if let Some(successor) = self.leadership.fit_successor().await {
-                self.leadership.yield_to(successor, Instant::now() + TRANSFER).await?;
+                self.leadership.yield_to(successor, Instant::now() + TRANSFER_TIMEOUT).await?;
                 return Err(Error::NotLeader { leader: Some(successor) });
             }
             if !force {
@@ -147,7 +154,7 @@ impl Members {
         }
         // Disable automatic admission. The removed node still has the shared secret and would
         // otherwise rejoin immediately.
-        if self.unattended.end_grant(Instant::now() + LEAVE).await? {
+        if self.auto_admission.revoke_grant(Instant::now() + REMOVAL_TIMEOUT).await? {
             tracing::warn!(
                 %node,
                 "a member is being removed manually: automatic admission is disabled until an \
@@ -156,8 +163,8 @@ impl Members {
         }
         // If the Raft membership change needs this node for its quorum, make the change now, before
         // removal disconnects the node.
-        if needed_to_leave(halves, node) {
-            let left = self.handles.replica.remove(node, Instant::now() + LEAVE).await;
+        if is_needed_for_quorum(halves, node) {
+            let left = self.handles.replica.remove(node, Instant::now() + REMOVAL_TIMEOUT).await;
             left.map_err(|error| {
                 Error::WrongState(format!("cannot change the voters: {error}").into())
             })?;
@@ -168,26 +175,26 @@ impl Members {
     /// Cordons a node: it keeps voting and serving, but avoids becoming the leader.
     pub async fn cordon(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         node: NodeId,
-    ) -> Result<Changed<Member>, Error> {
-        self.set_standing(invocation, node, Standing::Cordoned).await
+    ) -> Result<ChangeResponse<Member>, Error> {
+        self.set_standing(invocation, node, MembershipState::Cordoned).await
     }
 
     pub async fn uncordon(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         node: NodeId,
-    ) -> Result<Changed<Member>, Error> {
-        self.set_standing(invocation, node, Standing::Admitted).await
+    ) -> Result<ChangeResponse<Member>, Error> {
+        self.set_standing(invocation, node, MembershipState::Admitted).await
     }
 
     async fn set_standing(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         node: NodeId,
-        standing: Standing,
-    ) -> Result<Changed<Member>, Error> {
+        standing: MembershipState,
+    ) -> Result<ChangeResponse<Member>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         self.handles.requests.commit(invocation, permit, SetStanding { node, standing }).await
     }

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use crypto::sign::OPERATORS;
 use model::{RotateOperators, view};
-use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadCluster, Seen};
+use pipeline::{ChangeCluster, ChangeResponse, Error, ReadCluster, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 use trust::{Operators, OperatorsLink, OperatorsStatement};
 
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
-use crate::membership::signature_error::unsigned;
+use crate::membership::signature_error::signature_error;
 
 /// Shows and replaces the cluster's operator keys.
 #[derive(Clone, Debug)]
@@ -40,7 +40,10 @@ impl OperatorRotation {
         Self { handles, roster }
     }
 
-    pub async fn show(&self, invocation: &mut Invocation) -> Result<Seen<OperatorsView>, Error> {
+    pub async fn show(
+        &self,
+        invocation: &mut RequestContext,
+    ) -> Result<ReadResponse<OperatorsView>, Error> {
         self.handles
             .requests
             .read::<ReadCluster, _>(invocation, |view| {
@@ -62,24 +65,25 @@ impl OperatorRotation {
     /// enough current operators and from every new one.
     pub async fn rotate(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         statement: Vec<u8>,
         signatures: &[u8],
-    ) -> Result<Changed<()>, Error> {
+    ) -> Result<ChangeResponse<()>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         let read: OperatorsStatement = trust::decode(&statement)
             .map_err(|error| Error::Invalid(format!("the statement: {error}").into()))?;
-        let signatures = trust::attribute(&signers(&read), OPERATORS, &statement, signatures);
+        let signatures =
+            trust::identify_signers(&signers(&read), OPERATORS, &statement, signatures);
         let link = OperatorsLink { statement, signatures };
         let pinned = self.roster.pinned();
         let verified = trust::verify_link(pinned.lineage, pinned.number, &pinned.operators, &link);
         if let Err(refused) = verified {
             tracing::warn!(%refused, "rejected an operator change that lacks valid signatures");
-            if refused == trust::Refused::NoLink {
+            if refused == trust::StatementError::BrokenChain {
                 return Err(Error::WrongState(refused.to_string().into()));
             }
-            if refused != trust::Refused::NotProved {
-                return Err(unsigned(&refused));
+            if refused != trust::StatementError::MissingNewOperator {
+                return Err(signature_error(&refused));
             }
             // Every new operator must sign, to prove possession of their key.
             let new = &read.after.keys;

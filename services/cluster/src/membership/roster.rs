@@ -17,69 +17,75 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
-use model::{Member, Standing, view};
+use model::{Member, MembershipState, view};
 use model_types::{Lineage, NodeId, Time};
 use pipeline::Error;
-use raft_store::State;
-use trust::{OperatorsLink, Pinned};
+use raft_store::StateReader;
+use trust::{OperatorsLink, TrustRoot};
 
 pub use self::snapshot::Peer;
-use self::snapshot::{Known, Sources, Written};
-use crate::peer::delegates::Delegates;
-use crate::peer::locations::Locations;
-use crate::protocol::{Here, SignedDelegation};
+use self::snapshot::{RosterSnapshot, RosterSources, StoredMembers};
+use crate::peer::delegates::DelegateKeys;
+use crate::peer::locations::DiscoveredAddresses;
+use crate::protocol::{AddressAnnouncement, SignedDelegation};
 
 /// The members that this node trusts. Consulted on every peer handshake and request.
 #[derive(Debug)]
 pub struct Roster {
-    state: OnceLock<State>,
-    known: RwLock<Arc<Known>>,
+    state: OnceLock<StateReader>,
+    known: RwLock<Arc<RosterSnapshot>>,
     /// The applied log index at which the cached members were last refreshed.
-    checked: AtomicU64,
+    refreshed_index: AtomicU64,
     /// Configured peer addresses, by member name, that override those in the replicated state.
-    moved: BTreeMap<String, String>,
-    delegates: Delegates,
-    locations: Locations,
+    address_overrides: BTreeMap<String, String>,
+    delegates: DelegateKeys,
+    locations: DiscoveredAddresses,
 }
 
 impl Roster {
     /// Creates a roster. `seeds` are the members that this node last knew or was given when it
     /// joined. Their operator signatures are verified like any others.
-    pub fn new(me: NodeId, pinned: Pinned, seeds: Vec<Member>) -> Self {
-        let (pinned, introduced, written) = (Arc::new(pinned), BTreeMap::new(), Written::default());
+    pub fn new(me: NodeId, pinned: TrustRoot, seeds: Vec<Member>) -> Self {
+        let (pinned, introduced, written) =
+            (Arc::new(pinned), BTreeMap::new(), StoredMembers::default());
         Self {
             state: OnceLock::new(),
-            known: RwLock::new(Arc::new(Sources { me, pinned, seeds, introduced, written }.into())),
-            checked: AtomicU64::new(u64::MAX),
-            moved: BTreeMap::new(),
-            delegates: Delegates::default(),
-            locations: Locations::default(),
+            known: RwLock::new(Arc::new(
+                RosterSources { me, pinned, seeds, introduced, stored: written }.into(),
+            )),
+            refreshed_index: AtomicU64::new(u64::MAX),
+            address_overrides: BTreeMap::new(),
+            delegates: DelegateKeys::default(),
+            locations: DiscoveredAddresses::default(),
         }
     }
 
-    pub(crate) fn locations(&self) -> &Locations {
+    pub(crate) fn locations(&self) -> &DiscoveredAddresses {
         &self.locations
     }
 
     /// Records a member's announced address after it has been verified.
-    pub(crate) fn locate(&self, node: NodeId, here: Here) {
+    pub(crate) fn record_address(&self, node: NodeId, announcement: AddressAnnouncement) {
         let written = self.known(|known| Some(known.peers.get(&node)?.peer_address.clone()));
         if let Some(written) = written {
-            self.locations.note(node, here, written);
+            self.locations.record(node, announcement, written);
         }
     }
 
-    pub(crate) fn delegates(&self) -> &Delegates {
+    pub(crate) fn delegates(&self) -> &DelegateKeys {
         &self.delegates
     }
 
     /// Verifies and stores the delegate key that a member uses during an HSM outage.
-    pub(crate) fn believe(&self, signed: &SignedDelegation, now: Time) -> Result<(), Error> {
+    pub(crate) fn accept_delegation(
+        &self,
+        signed: &SignedDelegation,
+        now: Time,
+    ) -> Result<(), Error> {
         let node = signed.delegation.node;
         let peer = self.peer(node).ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
-        let believed =
-            self.delegates.believe(signed, &peer.statement.identity, self.lineage(), now);
-        believed.map_err(|why| {
+        let accepted = self.delegates.accept(signed, &peer.statement.identity, self.lineage(), now);
+        accepted.map_err(|why| {
             Error::Invalid(format!("invalid delegate key for node {node}: {why}").into())
         })
     }
@@ -87,8 +93,8 @@ impl Roster {
     /// Overrides the peer addresses of members, by name. This is needed when all members move at
     /// once, because no quorum is left at the old addresses to commit the new ones.
     #[must_use]
-    pub fn with_moved(self, moved: BTreeMap<String, String>) -> Self {
-        Self { moved, ..self }
+    pub fn with_address_overrides(self, moved: BTreeMap<String, String>) -> Self {
+        Self { address_overrides: moved, ..self }
     }
 
     /// Returns a member's address. A discovered address takes precedence, then a configured
@@ -96,17 +102,19 @@ impl Roster {
     fn address(&self, peer: &Peer) -> String {
         let Peer { statement, peer_address: written } = peer;
         let found = self.locations.address(statement.node, written);
-        found.unwrap_or_else(|| self.moved.get(&*statement.name).unwrap_or(written).clone())
+        found.unwrap_or_else(|| {
+            self.address_overrides.get(&*statement.name).unwrap_or(written).clone()
+        })
     }
 
     /// Connects the roster to the replicated state. This is a separate step because opening the
     /// replica requires a roster.
-    pub fn attach(&self, state: State) {
+    pub fn attach(&self, state: StateReader) {
         let _ = self.state.set(state);
     }
 
     /// Returns the operator keys that this node currently trusts.
-    pub fn pinned(&self) -> Arc<Pinned> {
+    pub fn pinned(&self) -> Arc<TrustRoot> {
         self.known(|known| Arc::clone(&known.sources.pinned))
     }
 
@@ -119,26 +127,27 @@ impl Roster {
     /// Adds members that are not in the local state yet. Records without valid operator signatures
     /// are ignored.
     pub fn introduce(&self, members: &[Member]) {
-        self.change(|sources| {
+        self.update(|sources| {
             let is_news = |member: &&Member| {
-                member.standing != Standing::Removed
-                    && sources.written.standing(member.node).is_none()
+                member.standing != MembershipState::Removed
+                    && sources.stored.standing(member.node).is_none()
                     && sources.introduced.get(&member.node) != Some(member)
                     && member.verified(&sources.pinned).is_ok()
             };
             let mut introduced = sources.introduced.clone();
             introduced.extend(members.iter().filter(is_news).map(|new| (new.node, new.clone())));
-            (introduced != sources.introduced).then(|| Sources { introduced, ..sources.clone() })
+            (introduced != sources.introduced)
+                .then(|| RosterSources { introduced, ..sources.clone() })
         });
     }
 
     /// Updates the pinned operator keys from signed changes that are not in the local state yet.
-    pub fn follow(&self, links: &[OperatorsLink]) {
-        self.change(|sources| {
-            let (after, _) = sources.pinned.after(links);
+    pub fn apply_operator_changes(&self, links: &[OperatorsLink]) {
+        self.update(|sources| {
+            let (after, _) = sources.pinned.follow_links(links);
             (after != *sources.pinned).then(|| {
                 tracing::info!(number = after.number, "the operators handed over");
-                Sources { pinned: Arc::new(after), ..sources.clone() }
+                RosterSources { pinned: Arc::new(after), ..sources.clone() }
             })
         });
     }
@@ -168,15 +177,15 @@ impl Roster {
 
     /// Returns `false` if the node ID belongs to an earlier cluster that this one was restored or
     /// recovered from.
-    pub(crate) fn may_be_ours(&self, node: NodeId) -> bool {
-        self.known(|known| node >= known.sources.first())
+    pub(crate) fn may_belong_to_cluster(&self, node: NodeId) -> bool {
+        self.known(|known| node >= known.sources.first_node_id())
     }
 
     pub(crate) fn was_removed(&self, node: NodeId) -> bool {
-        self.known(|known| known.sources.written.standing(node) == Some(Standing::Removed))
+        self.known(|known| known.sources.stored.standing(node) == Some(MembershipState::Removed))
     }
 
-    fn known<T>(&self, see: impl FnOnce(&Known) -> T) -> T {
+    fn known<T>(&self, see: impl FnOnce(&RosterSnapshot) -> T) -> T {
         if let Some(state) = self.state.get() {
             self.refresh(state);
         }
@@ -185,29 +194,30 @@ impl Roster {
 
     /// Reloads the members from the replicated state. Signatures are re-verified only if the
     /// cluster record has changed.
-    fn refresh(&self, state: &State) {
+    fn refresh(&self, state: &StateReader) {
         #[expect(
             clippy::redundant_closure_for_method_calls,
             reason = "the method is of one lifetime only"
         )]
         let index = state.read(|view| view.index());
-        if self.checked.load(Ordering::Acquire) == index {
+        if self.refreshed_index.load(Ordering::Acquire) == index {
             return;
         }
-        self.change(|sources| {
+        self.update(|sources| {
             // Keep the previous roster on a read error. The error stops the replica anyway.
-            let written = state.read(|view| Written::since(sources.written.revision, view));
-            Some(Sources { written: written.ok()??, ..sources.clone() })
+            let written =
+                state.read(|view| StoredMembers::load_if_changed(sources.stored.revision, view));
+            Some(RosterSources { stored: written.ok()??, ..sources.clone() })
         });
-        self.checked.store(index, Ordering::Release);
+        self.refreshed_index.store(index, Ordering::Release);
     }
 
     /// Updates the roster with compare-and-swap, so that signatures are verified outside the lock
     /// and no concurrent update is lost.
-    fn change(&self, change: impl Fn(&Sources) -> Option<Sources>) {
+    fn update(&self, change: impl Fn(&RosterSources) -> Option<RosterSources>) {
         loop {
             let before = self.published();
-            let Some(after) = change(&before.sources).map(Known::from) else { return };
+            let Some(after) = change(&before.sources).map(RosterSnapshot::from) else { return };
             let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
             if Arc::ptr_eq(&known, &before) {
                 *known = Arc::new(after);
@@ -216,7 +226,7 @@ impl Roster {
         }
     }
 
-    fn published(&self) -> Arc<Known> {
+    fn published(&self) -> Arc<RosterSnapshot> {
         Arc::clone(&self.known.read().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -241,7 +251,7 @@ impl transport::Roster for Roster {
     }
 }
 
-impl raft_store::Addresses for Roster {
+impl raft_store::AddressBook for Roster {
     fn peer_address(&self, node: NodeId) -> Option<String> {
         self.known(|known| known.peers.get(&node).map(|peer| self.address(peer)))
     }

@@ -15,25 +15,25 @@ use crate::lock::lock;
 use crate::protocol::SignedDelegation;
 
 /// How long a delegate key is valid. Long enough to cover an HSM outage over a weekend.
-pub(crate) const VALID: Duration = Duration::from_hours(72);
+pub(crate) const DELEGATION_TTL: Duration = Duration::from_hours(72);
 /// The tolerated clock skew between members.
-const CLOCKS: Duration = Duration::from_hours(1);
+const MAX_CLOCK_SKEW: Duration = Duration::from_hours(1);
 
 #[derive(Debug, Default)]
-pub(crate) struct Delegates {
-    own: Mutex<Option<Own>>,
-    others: Mutex<BTreeMap<NodeId, Believed>>,
+pub(crate) struct DelegateKeys {
+    own: Mutex<Option<OwnDelegation>>,
+    others: Mutex<BTreeMap<NodeId, VerifiedDelegation>>,
 }
 
 #[derive(Clone, Debug)]
-struct Own {
+struct OwnDelegation {
     key: MemoryKey,
     signed: SignedDelegation,
     until: Instant,
 }
 
 #[derive(Debug)]
-struct Believed {
+struct VerifiedDelegation {
     key: Vec<u8>,
     signed_until: Time,
     until: Instant,
@@ -41,7 +41,7 @@ struct Believed {
 
 /// Why a member's delegate key was rejected.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-pub(crate) enum Unbelieved {
+pub(crate) enum DelegationError {
     #[error("the delegation belongs to another cluster")]
     Lineage,
     #[error("the delegation has expired or is valid for too long: compare the clocks")]
@@ -52,7 +52,7 @@ pub(crate) enum Unbelieved {
     Signature,
 }
 
-impl Delegates {
+impl DelegateKeys {
     /// Returns this node's delegate key for its identity key to sign. The same key is reused for
     /// the life of the process.
     pub(crate) fn own_key(&self) -> Result<MemoryKey, SignError> {
@@ -61,11 +61,12 @@ impl Delegates {
     }
 
     /// Stores this node's delegate key and the delegation that its identity key signed.
-    pub(crate) fn hold(&self, key: MemoryKey, signed: SignedDelegation) {
-        *lock(&self.own) = Some(Own { key, signed, until: Instant::now() + VALID });
+    pub(crate) fn set_own(&self, key: MemoryKey, signed: SignedDelegation) {
+        *lock(&self.own) =
+            Some(OwnDelegation { key, signed, until: Instant::now() + DELEGATION_TTL });
     }
 
-    fn own(&self) -> Option<Own> {
+    fn own(&self) -> Option<OwnDelegation> {
         lock(&self.own).clone().filter(|own| own.until > Instant::now())
     }
 
@@ -83,44 +84,44 @@ impl Delegates {
     /// Returns the member that owns this delegate key, unless the delegation has expired.
     pub(crate) fn node(&self, key: &[u8]) -> Option<NodeId> {
         let others = lock(&self.others);
-        let (node, believed) = others.iter().find(|(_, believed)| believed.key == key)?;
-        (believed.until > Instant::now()).then_some(*node)
+        let (node, verified) = others.iter().find(|(_, verified)| verified.key == key)?;
+        (verified.until > Instant::now()).then_some(*node)
     }
 
     /// Verifies a delegation against the member's identity key and stores the delegate key.
-    pub(crate) fn believe(
+    pub(crate) fn accept(
         &self,
         signed: &SignedDelegation,
         identity: &[u8],
         lineage: Lineage,
         now: Time,
-    ) -> Result<(), Unbelieved> {
+    ) -> Result<(), DelegationError> {
         let SignedDelegation { delegation, signature } = signed;
         if delegation.lineage != lineage {
-            return Err(Unbelieved::Lineage);
+            return Err(DelegationError::Lineage);
         }
         let left = Duration::from_millis(delegation.until.0.saturating_sub(now.0));
-        if left.is_zero() || left > VALID + CLOCKS {
-            return Err(Unbelieved::Time);
+        if left.is_zero() || left > DELEGATION_TTL + MAX_CLOCK_SKEW {
+            return Err(DelegationError::Time);
         }
-        let known = |others: &BTreeMap<NodeId, Believed>| {
+        let known = |others: &BTreeMap<NodeId, VerifiedDelegation>| {
             let known = others.get(&delegation.node)?;
             Some((known.signed_until, known.key == delegation.key))
         };
         match known(&lock(&self.others)) {
             Some((until, true)) if until == delegation.until => return Ok(()),
-            Some((until, _)) if until > delegation.until => return Err(Unbelieved::Older),
+            Some((until, _)) if until > delegation.until => return Err(DelegationError::Older),
             Some(_) | None => {}
         }
-        if !transport::is_signed(identity, &delegation.to_sign(), signature) {
-            return Err(Unbelieved::Signature);
+        if !transport::is_valid_signature(identity, &delegation.to_sign(), signature) {
+            return Err(DelegationError::Signature);
         }
-        let believed = Believed {
+        let verified = VerifiedDelegation {
             key: delegation.key.clone(),
             signed_until: delegation.until,
             until: Instant::now() + left,
         };
-        lock(&self.others).insert(delegation.node, believed);
+        lock(&self.others).insert(delegation.node, verified);
         Ok(())
     }
 }
@@ -143,29 +144,29 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_key_stands_for_one_member_for_some_time() {
+    async fn delegate_key_authenticates_one_member_until_it_expires() {
         let [identity, stranger, key, newer] = [(); 4].map(|()| MemoryKey::generate().unwrap());
         let good = Delegation {
             lineage: LINEAGE,
             node: NodeId(2),
             key: key.spki().to_vec(),
-            until: after(VALID),
+            until: after(DELEGATION_TTL),
         };
-        let delegates = Delegates::default();
-        let believe = |signed| delegates.believe(&signed, identity.spki(), LINEAGE, NOW);
+        let delegates = DelegateKeys::default();
+        let believe = |signed| delegates.accept(&signed, identity.spki(), LINEAGE, NOW);
         for (why, refused) in [
             (
-                Unbelieved::Lineage,
+                DelegationError::Lineage,
                 signed(&identity, Delegation { lineage: Lineage([8; 16]), ..good.clone() }),
             ),
-            (Unbelieved::Time, signed(&identity, Delegation { until: NOW, ..good.clone() })),
+            (DelegationError::Time, signed(&identity, Delegation { until: NOW, ..good.clone() })),
             (
-                Unbelieved::Time,
-                signed(&identity, Delegation { until: after(2 * VALID), ..good.clone() }),
+                DelegationError::Time,
+                signed(&identity, Delegation { until: after(2 * DELEGATION_TTL), ..good.clone() }),
             ),
-            (Unbelieved::Signature, signed(&stranger, good.clone())),
+            (DelegationError::Signature, signed(&stranger, good.clone())),
             (
-                Unbelieved::Signature,
+                DelegationError::Signature,
                 SignedDelegation {
                     delegation: Delegation { node: NodeId(3), ..good.clone() },
                     ..signed(&identity, good.clone())
@@ -180,12 +181,12 @@ mod tests {
         assert_eq!(delegates.node(key.spki()), Some(NodeId(2)));
         assert_eq!(delegates.node(newer.spki()), None);
         // The member restarts and presents a new delegate key.
-        let later = after(VALID + Duration::from_mins(1));
+        let later = after(DELEGATION_TTL + Duration::from_mins(1));
         let next = Delegation { key: newer.spki().to_vec(), until: later, ..good.clone() };
         believe(signed(&identity, next)).unwrap();
-        assert_eq!(believe(signed(&identity, good)), Err(Unbelieved::Older));
+        assert_eq!(believe(signed(&identity, good)), Err(DelegationError::Older));
         assert_eq!(delegates.node(key.spki()), None, "its memory is gone");
-        tokio::time::advance(VALID).await;
+        tokio::time::advance(DELEGATION_TTL).await;
         assert_eq!(delegates.node(newer.spki()), Some(NodeId(2)));
         tokio::time::advance(Duration::from_mins(1)).await;
         assert_eq!(delegates.node(newer.spki()), None);

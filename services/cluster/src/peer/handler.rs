@@ -2,111 +2,131 @@
 
 use model_types::NodeId;
 use pipeline::Error;
-use transport::{Caller, Refusal};
+use transport::{PeerCaller, PeerRejection};
 
-use crate::auto_bootstrap::{Takeover, Unattended};
+use crate::auto_bootstrap::{AutoAdmission, OperatorTakeover};
 use crate::backup::ScheduledBackups;
-use crate::ca::Certificates;
+use crate::ca::CertificateManager;
 use crate::handles::Handles;
-use crate::membership::drain::Leaving;
-use crate::membership::joining::{Admissions, Reception};
-use crate::peer::discovery::Whereabouts;
-use crate::peer::reporter::{Report, Reporter};
+use crate::membership::drain::DrainCoordinator;
+use crate::membership::joining::{AdmissionHandler, JoinHandler};
+use crate::peer::discovery::AddressDiscovery;
+use crate::peer::reporter::{MemberReport, MemberReporter};
 use crate::protocol::{
-    ConditionErrand, ERRAND_PREFIX, Errand, LANE_PREFIX, Message, Reply, ScalingErrand, reply,
+    ConditionRpc, MESSAGE_PREFIX, MemberRequest, MemberResponse, PeerRpc, RPC_PREFIX, ScalingRpc,
+    encode_response,
 };
-use crate::status::condition::Condition;
+use crate::status::condition::NodeCondition;
 
 /// The server side of the cluster's peer RPCs.
 #[derive(Clone, Debug)]
-pub struct Answering {
+pub struct PeerHandler {
     pub(crate) handles: Handles,
-    pub(crate) condition: Condition,
-    pub(crate) reporter: Reporter,
-    pub(crate) certificates: Certificates,
-    pub(crate) admissions: Admissions,
-    pub(crate) reception: Reception,
+    pub(crate) condition: NodeCondition,
+    pub(crate) reporter: MemberReporter,
+    pub(crate) certificates: CertificateManager,
+    pub(crate) admissions: AdmissionHandler,
+    pub(crate) join_handler: JoinHandler,
     pub(crate) backups: ScheduledBackups,
-    pub(crate) leaving: Leaving,
-    pub(crate) takeover: Takeover,
-    pub(crate) unattended: Unattended,
-    pub(crate) whereabouts: Whereabouts,
+    pub(crate) drain: DrainCoordinator,
+    pub(crate) takeover: OperatorTakeover,
+    pub(crate) auto_admission: AutoAdmission,
+    pub(crate) discovery: AddressDiscovery,
 }
 
-impl Answering {
+impl PeerHandler {
     /// Handles a member's request on the forward channel. The first byte selects the message type.
-    pub async fn member(&self, from: NodeId, request: &[u8]) -> Result<Vec<u8>, Refusal> {
+    pub async fn handle_member(
+        &self,
+        from: NodeId,
+        request: &[u8],
+    ) -> Result<Vec<u8>, PeerRejection> {
         match request.split_first() {
-            Some((&LANE_PREFIX, message)) => self.message(from, message).await,
-            Some((&ERRAND_PREFIX, errand)) => self.errand(from, errand).await,
-            Some(_) | None => Err(Refusal::Invalid("an unknown kind of message".into())),
+            Some((&MESSAGE_PREFIX, message)) => self.handle_message(from, message).await,
+            Some((&RPC_PREFIX, rpc)) => self.handle_rpc(from, rpc).await,
+            Some(_) | None => Err(PeerRejection::Invalid("an unknown kind of message".into())),
         }
     }
 
-    async fn message(&self, from: NodeId, request: &[u8]) -> Result<Vec<u8>, Refusal> {
+    async fn handle_message(&self, from: NodeId, request: &[u8]) -> Result<Vec<u8>, PeerRejection> {
         let message =
-            trust::decode(request).map_err(|error| Refusal::Invalid(error.to_string()))?;
+            trust::decode(request).map_err(|error| PeerRejection::Invalid(error.to_string()))?;
         let reply = match self.reply(from, message).await {
             Ok(reply) => reply,
-            Err(Error::NotLeader { leader }) => Reply::NotLeader { leader },
-            Err(error) => Reply::Failed(error.to_string()),
+            Err(Error::NotLeader { leader }) => MemberResponse::NotLeader { leader },
+            Err(error) => MemberResponse::Failed(error.to_string()),
         };
         Ok(trust::encode(&reply))
     }
 
-    async fn reply(&self, from: NodeId, message: Message) -> Result<Reply, Error> {
-        let done = |()| Reply::Done;
+    async fn reply(&self, from: NodeId, message: MemberRequest) -> Result<MemberResponse, Error> {
+        let done = |()| MemberResponse::Done;
         match message {
-            Message::Status => Ok(Reply::Status(Box::new(self.condition.status()))),
-            Message::Clock => Ok(Reply::Clock(self.handles.local.now())),
-            Message::Format => Ok(Reply::Format { most: self.handles.local.node().format_max }),
-            Message::AcknowledgeEpoch { epoch } => {
-                self.reporter.write_down(from, Report::Acknowledged(epoch)).await.map(done)
+            MemberRequest::Status => Ok(MemberResponse::Status(Box::new(self.condition.status()))),
+            MemberRequest::Clock => Ok(MemberResponse::Clock(self.handles.local.now())),
+            MemberRequest::Format => {
+                Ok(MemberResponse::Format { most: self.handles.local.node().format_max })
             }
-            Message::ForgotEpoch { epoch } => {
-                self.reporter.write_down(from, Report::Forgot(epoch)).await.map(done)
+            MemberRequest::AcknowledgeEpoch { epoch } => {
+                self.reporter.commit(from, MemberReport::Acknowledged(epoch)).await.map(done)
             }
-            Message::MoveMember { api_address, peer_address, zone } => {
-                self.whereabouts.check(from, &peer_address).await?;
-                let report = Report::Moved { api_address, peer_address, zone };
-                self.reporter.write_down(from, report).await.map(done)
+            MemberRequest::ForgotEpoch { epoch } => {
+                self.reporter.commit(from, MemberReport::Forgot(epoch)).await.map(done)
             }
-            Message::Certify { spki, names } => {
-                self.certificates.sign(from, &spki, &names).await.map(Reply::Certificate)
+            MemberRequest::MoveMember { api_address, peer_address, zone } => {
+                self.discovery.check(from, &peer_address).await?;
+                let report = MemberReport::Moved { api_address, peer_address, zone };
+                self.reporter.commit(from, report).await.map(done)
             }
-            Message::JoinRelay { spki, request } => {
+            MemberRequest::Certify { spki, names } => {
+                self.certificates.sign(from, &spki, &names).await.map(MemberResponse::Certificate)
+            }
+            MemberRequest::JoinRelay { spki, request } => {
                 let request = trust::decode(&request)
                     .map_err(|error| Error::Invalid(error.to_string().into()))?;
-                let answer = self.admissions.answer(&spki, request).await;
-                Ok(Reply::Join(trust::encode(&answer)))
+                let answer = self.admissions.handle(&spki, request).await;
+                Ok(MemberResponse::Join(trust::encode(&answer)))
             }
-            Message::Barrier => Ok(Reply::Barrier(self.handles.local.barrier().await?)),
-            Message::BackupStatus => Ok(Reply::BackupStatus(self.backups.status())),
-            Message::Recovery => Ok(Reply::Recovery(self.condition.recovery())),
-            Message::Keeps => Ok(Reply::Keeps { from: self.condition.keeps_from() }),
-            Message::MakeBackup => self.backups.begin().map(done),
+            MemberRequest::Barrier => {
+                Ok(MemberResponse::Barrier(self.handles.local.barrier().await?))
+            }
+            MemberRequest::BackupStatus => Ok(MemberResponse::BackupStatus(self.backups.status())),
+            MemberRequest::Recovery => Ok(MemberResponse::Recovery(self.condition.recovery())),
+            MemberRequest::LogStart => {
+                Ok(MemberResponse::LogStart { from: self.condition.log_start_index() })
+            }
+            MemberRequest::MakeBackup => self.backups.begin().map(done),
         }
     }
 
-    async fn errand(&self, from: NodeId, request: &[u8]) -> Result<Vec<u8>, Refusal> {
-        let errand = trust::decode(request).map_err(|error| Refusal::Invalid(error.to_string()))?;
-        Ok(match errand {
-            Errand::Leaving(errand) => reply(self.leaving.answer(from, errand).await),
-            Errand::Scaling(ScalingErrand::Expected) => {
+    async fn handle_rpc(&self, from: NodeId, request: &[u8]) -> Result<Vec<u8>, PeerRejection> {
+        let rpc =
+            trust::decode(request).map_err(|error| PeerRejection::Invalid(error.to_string()))?;
+        Ok(match rpc {
+            PeerRpc::Drain(rpc) => encode_response(self.drain.handle(from, rpc).await),
+            PeerRpc::Scaling(ScalingRpc::Expected) => {
                 let none = || Error::WrongState("no [bootstrap] is configured here".into());
-                reply(self.unattended.expected_names().ok_or_else(none))
+                encode_response(self.auto_admission.expected_names().ok_or_else(none))
             }
-            Errand::Condition(ConditionErrand::Warnings) => {
-                reply(Ok(self.condition.warnings().lines()))
+            PeerRpc::Condition(ConditionRpc::Warnings) => {
+                encode_response(Ok(self.condition.warnings().lines()))
             }
-            Errand::Condition(ConditionErrand::Settled) => reply(Ok(self.condition.is_settled())),
-            Errand::Locate(here) => reply(self.whereabouts.look(from, here).await),
-            Errand::TakeOver(errand) => reply(self.takeover.answer(errand).await),
+            PeerRpc::Condition(ConditionRpc::Settled) => {
+                encode_response(Ok(self.condition.is_settled()))
+            }
+            PeerRpc::Locate(here) => {
+                encode_response(self.discovery.handle_announcement(from, here).await)
+            }
+            PeerRpc::TakeOver(rpc) => encode_response(self.takeover.handle(rpc).await),
         })
     }
 
     /// Handles a request on the join channel, where the caller may not be a cluster member.
-    pub async fn join(&self, from: Caller, request: &[u8]) -> Result<Vec<u8>, Refusal> {
-        self.reception.answer(from, request).await
+    pub async fn handle_join(
+        &self,
+        from: PeerCaller,
+        request: &[u8],
+    ) -> Result<Vec<u8>, PeerRejection> {
+        self.join_handler.handle(from, request).await
     }
 }

@@ -25,7 +25,7 @@ impl SlotIdentity {
 
     /// Enables falling back to the member's in-memory delegate key while the HSM is unavailable.
     #[must_use]
-    pub fn of_member(self, roster: Arc<Roster>) -> Self {
+    pub fn with_delegates(self, roster: Arc<Roster>) -> Self {
         Self { roster: Some(roster), ..self }
     }
 }

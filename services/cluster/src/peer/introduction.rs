@@ -9,28 +9,28 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Member, Standing, view};
+use model::{Member, MembershipState, view};
 use model_types::{NodeId, Time};
 use pipeline::Error;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use transport::{Bytes, CallError, NotSent, Peers};
-use trust::Statement;
-use wrapping::{Unwrapper, unserved};
+use trust::MemberStatement;
+use wrapping::{Unwrapper, hsm_error};
 
 use crate::handles::Handles;
 use crate::membership::roster::{Peer, Roster};
-use crate::peer::delegates::VALID;
-use crate::peer::discovery::Whereabouts;
-use crate::protocol::{Delegation, JoinAnswer, JoinRequest, SignedDelegation};
+use crate::peer::delegates::DELEGATION_TTL;
+use crate::peer::discovery::AddressDiscovery;
+use crate::protocol::{Delegation, JoinRequest, JoinResponse, SignedDelegation};
 
-const LOOK: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Poll faster while the HSM is unavailable, because peers reject this node until they have learned
 /// its delegate key.
-const LOOK_WITHOUT_SLOT: Duration = Duration::from_millis(250);
-const CALL: Duration = Duration::from_secs(1);
+const HSM_OUTAGE_POLL_INTERVAL: Duration = Duration::from_millis(250);
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often the identity key re-signs the in-memory delegate key.
-const SIGN: Duration = Duration::from_hours(1);
+const DELEGATION_RENEWAL_INTERVAL: Duration = Duration::from_hours(1);
 
 #[derive(Debug)]
 pub(crate) struct Introducer {
@@ -38,7 +38,7 @@ pub(crate) struct Introducer {
     peers: Peers,
     roster: Arc<Roster>,
     unwrapper: Unwrapper,
-    whereabouts: Whereabouts,
+    discovery: AddressDiscovery,
 }
 
 impl Introducer {
@@ -47,21 +47,22 @@ impl Introducer {
         peers: Peers,
         roster: Arc<Roster>,
         unwrapper: Unwrapper,
-        whereabouts: Whereabouts,
+        discovery: AddressDiscovery,
     ) -> Self {
-        Self { handles, peers, roster, unwrapper, whereabouts }
+        Self { handles, peers, roster, unwrapper, discovery }
     }
 
-    pub(crate) async fn keep(self) {
+    pub(crate) async fn run(self) {
         let introducer = Arc::new(self);
         let mut health = introducer.unwrapper.slot().health();
         let mut signed_at = None::<Instant>;
         // Contact peers concurrently, so that an unresponsive one does not delay the others.
-        let (mut meetings, mut met) = (JoinSet::new(), BTreeSet::new());
+        let (mut tasks, mut in_flight) = (JoinSet::new(), BTreeSet::new());
         loop {
             let is_healthy = introducer.unwrapper.is_healthy();
-            if is_healthy && signed_at.is_none_or(|at| at.elapsed() >= SIGN) {
-                match introducer.delegate().await {
+            if is_healthy && signed_at.is_none_or(|at| at.elapsed() >= DELEGATION_RENEWAL_INTERVAL)
+            {
+                match introducer.renew_delegation().await {
                     Ok(()) => signed_at = Some(Instant::now()),
                     Err(error) => {
                         tracing::debug!(%error, "failed to sign this node's delegate key")
@@ -69,62 +70,69 @@ impl Introducer {
                 }
             }
             for (node, peer) in introducer.roster.peers() {
-                if node != introducer.handles.local.node_id() && met.insert(node) {
+                if node != introducer.handles.local.node_id() && in_flight.insert(node) {
                     let introducer = Arc::clone(&introducer);
-                    meetings.spawn(async move {
-                        introducer.meet(node, &peer).await;
+                    tasks.spawn(async move {
+                        introducer.contact(node, &peer).await;
                         node
                     });
                 }
             }
-            let pause = tokio::time::sleep(if is_healthy { LOOK } else { LOOK_WITHOUT_SLOT });
+            let pause = tokio::time::sleep(if is_healthy {
+                POLL_INTERVAL
+            } else {
+                HSM_OUTAGE_POLL_INTERVAL
+            });
             tokio::pin!(pause);
             loop {
                 tokio::select! {
                     () = &mut pause => break,
                     Ok(()) = health.changed() => break,
-                    Some(Ok(node)) = meetings.join_next() => drop(met.remove(&node)),
+                    Some(Ok(node)) = tasks.join_next() => drop(in_flight.remove(&node)),
                 }
             }
         }
     }
 
     /// Signs the in-memory delegate key with the identity key in the HSM.
-    async fn delegate(&self) -> Result<(), Error> {
+    async fn renew_delegation(&self) -> Result<(), Error> {
         let delegates = self.roster.delegates();
         let key = delegates.own_key().map_err(|error| Error::Internal(error.to_string()))?;
-        let until =
-            Time(self.handles.local.now().0 + u64::try_from(VALID.as_millis()).unwrap_or(u64::MAX));
+        let until = Time(
+            self.handles.local.now().0
+                + u64::try_from(DELEGATION_TTL.as_millis()).unwrap_or(u64::MAX),
+        );
         let delegation = Delegation {
             lineage: self.roster.lineage(),
             node: self.handles.local.node_id(),
             key: transport::Identity::spki(&key).to_vec(),
             until,
         };
-        let signature = self.unwrapper.slot().sign(delegation.to_sign()).await.map_err(unserved)?;
-        delegates.hold(key, SignedDelegation { delegation, signature });
+        let signature =
+            self.unwrapper.slot().sign(delegation.to_sign()).await.map_err(hsm_error)?;
+        delegates.set_own(key, SignedDelegation { delegation, signature });
         Ok(())
     }
 
     /// Announces this node's address to a peer, and introduces this node if it is rejected. This
     /// also keeps a connection open for forwarding, in case the node later cannot open new ones.
-    async fn meet(&self, node: NodeId, peer: &Peer) {
-        let asked = self.whereabouts.tell(node).await;
+    async fn contact(&self, node: NodeId, peer: &Peer) {
+        let announcement = self.discovery.announce(node).await;
         // If this node reuses a removed member's HSM, an outdated peer mistakes it for that member.
         // The peer then answers RPCs but rejects log entries.
-        let mistaken = asked.is_ok() && self.is_in_anothers_slot() && self.lags(node);
-        let turned_away = matches!(asked, Err(CallError::NotSent(NotSent::NotAdmitted(_))));
-        let is_strange = matches!(asked, Err(CallError::NotSent(NotSent::WrongKey(_))));
+        let mistaken = announcement.is_ok() && self.reuses_removed_identity() && self.lags(node);
+        let is_rejected = matches!(announcement, Err(CallError::NotSent(NotSent::NotAdmitted(_))));
+        let has_unknown_key = matches!(announcement, Err(CallError::NotSent(NotSent::WrongKey(_))));
         // A follower that has a leader does not need to introduce itself to other members.
         let follows = self.handles.local.leader().is_some() && !self.handles.local.is_leader();
-        let told = if is_strange || turned_away && !self.unwrapper.is_healthy() {
+        let result = if has_unknown_key || is_rejected && !self.unwrapper.is_healthy() {
             self.exchange_delegates(&peer.peer_address).await
-        } else if !follows && (turned_away || mistaken) {
+        } else if !follows && (is_rejected || mistaken) {
             self.introduce(node, &peer.statement.identity, &peer.peer_address).await
         } else {
             Ok(())
         };
-        if let Err(error) = told {
+        if let Err(error) = result {
             tracing::debug!(%node, %error, "failed to introduce this node to a peer");
         }
     }
@@ -133,19 +141,19 @@ impl Introducer {
     /// delegation is useless without its private key.
     async fn exchange_delegates(&self, address: &str) -> Result<(), Error> {
         let own = self.roster.delegates().signed().map(Box::new);
-        let answer = self.ask(address, &JoinRequest::Delegate(own)).await?;
-        let JoinAnswer::Delegate(theirs) = &answer else {
+        let answer = self.call(address, &JoinRequest::Delegate(own)).await?;
+        let JoinResponse::Delegate(theirs) = &answer else {
             return Err(Error::Internal(format!("{answer:?}")));
         };
-        theirs
-            .as_ref()
-            .map_or(Ok(()), |theirs| self.roster.believe(theirs, self.handles.local.now()))
+        theirs.as_ref().map_or(Ok(()), |theirs| {
+            self.roster.accept_delegation(theirs, self.handles.local.now())
+        })
     }
 
-    async fn ask(&self, address: &str, request: &JoinRequest) -> Result<JoinAnswer, Error> {
-        let deadline = Instant::now() + CALL;
+    async fn call(&self, address: &str, request: &JoinRequest) -> Result<JoinResponse, Error> {
+        let deadline = Instant::now() + RPC_TIMEOUT;
         let failed = |error: CallError| Error::Internal(error.to_string());
-        let server = self.peers.introduce(address, deadline).await.map_err(failed)?;
+        let server = self.peers.connect_for_join(address, deadline).await.map_err(failed)?;
         let request = Bytes::from(trust::encode(request));
         let answer = server.call(request, deadline).await.map_err(failed)?;
         trust::decode(&answer).map_err(|error| Error::Internal(error.to_string()))
@@ -153,11 +161,11 @@ impl Introducer {
 
     /// Returns whether this node's identity key previously belonged to a member that has been
     /// removed.
-    fn is_in_anothers_slot(&self) -> bool {
+    fn reuses_removed_identity(&self) -> bool {
         let Some(own) = self.roster.peer(self.handles.local.node_id()) else { return false };
         let before = |member: &Member| {
-            member.standing == Standing::Removed
-                && trust::decode::<Statement>(&member.statement)
+            member.standing == MembershipState::Removed
+                && trust::decode::<MemberStatement>(&member.statement)
                     .is_ok_and(|statement| statement.identity == own.statement.identity)
         };
         let members = self.handles.local.read(|view| view::members(view));
@@ -172,9 +180,9 @@ impl Introducer {
     }
 
     async fn introduce(&self, node: NodeId, identity: &[u8], address: &str) -> Result<(), Error> {
-        let deadline = Instant::now() + CALL;
+        let deadline = Instant::now() + RPC_TIMEOUT;
         let failed = |error: CallError| Error::Internal(error.to_string());
-        let server = self.peers.introduce(address, deadline).await.map_err(failed)?;
+        let server = self.peers.connect_for_join(address, deadline).await.map_err(failed)?;
         if server.server_spki != identity {
             return Err(Error::Internal(format!("{address} is not node {node}")));
         }
@@ -182,13 +190,13 @@ impl Introducer {
             Ok::<_, Error>((view::present_members(view)?, view::operators_links(view)?))
         })?;
         if !links.is_empty() {
-            let request = Bytes::from(trust::encode(&JoinRequest::Follow(links)));
+            let request = Bytes::from(trust::encode(&JoinRequest::OperatorChanges(links)));
             server.call(request, deadline).await.map_err(failed)?;
         }
         let request = Bytes::from(trust::encode(&JoinRequest::Introduce(members)));
         let answer = server.call(request, deadline).await.map_err(failed)?;
         match trust::decode(&answer) {
-            Ok(JoinAnswer::Introduced) => {
+            Ok(JoinResponse::Introduced) => {
                 tracing::info!(node = node.0, "introduced to a member that was away");
                 Ok(())
             }

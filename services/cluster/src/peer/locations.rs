@@ -12,64 +12,71 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use model_types::NodeId;
 
 use crate::lock::lock;
-use crate::protocol::{Here, Located, ProcessId};
+use crate::protocol::{AddressAnnouncement, AddressCheck, ProcessId};
 
 #[derive(Debug, Default)]
-pub(crate) struct Locations {
-    others: Mutex<BTreeMap<NodeId, Seen>>,
+pub(crate) struct DiscoveredAddresses {
+    others: Mutex<BTreeMap<NodeId, VerifiedAddress>>,
     /// Whether any other member has reached this node at its advertised address.
     own_confirmed: AtomicBool,
 }
 
 #[derive(Clone, Debug)]
-struct Seen {
-    here: Here,
+struct VerifiedAddress {
+    announcement: AddressAnnouncement,
     /// The member's address in the replicated state at discovery time. If that changes later, it
     /// overrides the discovered address.
-    written: String,
+    recorded_address: String,
 }
 
 /// The result of probing an address for a process that holds a member's key.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Found {
-    Nobody,
+pub(crate) enum ProbeResult {
+    Unreachable,
     Process(ProcessId),
     /// The member responded, but its release is too old to report a process ID.
-    Unnamed,
+    Legacy,
 }
 
 /// Classifies an address announcement, given the announcing process's ID and probes of the member's
 /// old and new addresses.
-pub(crate) fn judge(told: Option<ProcessId>, at_known: Found, at_told: Found) -> Located {
-    let is_another = match (at_known, told) {
-        (Found::Nobody, _) | (_, None) => false,
-        (Found::Unnamed, Some(_)) => true,
-        (Found::Process(known), Some(told)) => known != told,
+pub(crate) fn classify_announcement(
+    announced: Option<ProcessId>,
+    at_known: ProbeResult,
+    at_announced: ProbeResult,
+) -> AddressCheck {
+    let is_another = match (at_known, announced) {
+        (ProbeResult::Unreachable, _) | (_, None) => false,
+        (ProbeResult::Legacy, Some(_)) => true,
+        (ProbeResult::Process(known), Some(announced)) => known != announced,
     };
-    match at_told {
-        _ if is_another => Located::Copy,
-        Found::Process(found) if told.is_some_and(|told| told != found) => Located::NotReached,
-        Found::Nobody => Located::NotReached,
-        Found::Process(_) | Found::Unnamed => Located::Reached,
+    match at_announced {
+        _ if is_another => AddressCheck::Duplicate,
+        ProbeResult::Process(found) if announced.is_some_and(|announced| announced != found) => {
+            AddressCheck::NotReached
+        }
+        ProbeResult::Unreachable => AddressCheck::NotReached,
+        ProbeResult::Process(_) | ProbeResult::Legacy => AddressCheck::Reached,
     }
 }
 
-impl Locations {
+impl DiscoveredAddresses {
     /// Returns the member's discovered address, unless its address in the replicated state has
     /// changed since the discovery.
     pub(crate) fn address(&self, node: NodeId, written: &str) -> Option<String> {
         let others = lock(&self.others);
-        let seen = others.get(&node).filter(|seen| seen.written == written)?;
-        Some(seen.here.peer_address.clone())
+        let seen = others.get(&node).filter(|seen| seen.recorded_address == written)?;
+        Some(seen.announcement.peer_address.clone())
     }
 
     /// Returns whether this process and address have already been verified.
-    pub(crate) fn knows(&self, node: NodeId, here: &Here) -> bool {
-        lock(&self.others).get(&node).is_some_and(|seen| seen.here == *here)
+    pub(crate) fn knows(&self, node: NodeId, announcement: &AddressAnnouncement) -> bool {
+        lock(&self.others).get(&node).is_some_and(|seen| seen.announcement == *announcement)
     }
 
-    pub(crate) fn note(&self, node: NodeId, here: Here, written: String) {
-        lock(&self.others).insert(node, Seen { here, written });
+    pub(crate) fn record(&self, node: NodeId, announcement: AddressAnnouncement, written: String) {
+        lock(&self.others)
+            .insert(node, VerifiedAddress { announcement, recorded_address: written });
     }
 
     pub(crate) fn confirm_own(&self) {
@@ -83,34 +90,47 @@ impl Locations {
 
 #[cfg(test)]
 mod tests {
-    use super::Found::{Nobody, Process, Unnamed};
+    use super::ProbeResult::{Legacy, Process, Unreachable};
     use super::*;
 
     #[test]
-    fn a_copy_is_told_from_a_member_that_moved() {
+    fn duplicate_is_distinguished_from_a_moved_member() {
         let (it, another) = ([1; 16], [2; 16]);
-        for (story, told, at_known, at_told, located) in [
-            ("it moved", Some(it), Nobody, Process(it), Located::Reached),
-            ("it started again", Some(it), Process(it), Process(it), Located::Reached),
-            ("it is at both", Some(it), Process(it), Process(it), Located::Reached),
-            ("a slip of the pen", Some(it), Process(it), Nobody, Located::NotReached),
-            ("a copy elsewhere", Some(it), Process(another), Process(it), Located::Copy),
-            ("a copy out of reach", Some(it), Process(another), Nobody, Located::Copy),
-            ("a copy of an older one", Some(it), Unnamed, Process(it), Located::Copy),
-            ("somebody else is there", Some(it), Nobody, Process(another), Located::NotReached),
-            ("an older one moved", None, Nobody, Unnamed, Located::Reached),
-            ("an older one is nowhere", None, Unnamed, Nobody, Located::NotReached),
+        for (case, announced, at_known, at_announced, located) in [
+            ("it moved", Some(it), Unreachable, Process(it), AddressCheck::Reached),
+            ("it started again", Some(it), Process(it), Process(it), AddressCheck::Reached),
+            ("it is at both", Some(it), Process(it), Process(it), AddressCheck::Reached),
+            ("a slip of the pen", Some(it), Process(it), Unreachable, AddressCheck::NotReached),
+            ("a copy elsewhere", Some(it), Process(another), Process(it), AddressCheck::Duplicate),
+            (
+                "a copy out of reach",
+                Some(it),
+                Process(another),
+                Unreachable,
+                AddressCheck::Duplicate,
+            ),
+            ("a copy of an older one", Some(it), Legacy, Process(it), AddressCheck::Duplicate),
+            (
+                "somebody else is there",
+                Some(it),
+                Unreachable,
+                Process(another),
+                AddressCheck::NotReached,
+            ),
+            ("an older one moved", None, Unreachable, Legacy, AddressCheck::Reached),
+            ("an older one is nowhere", None, Legacy, Unreachable, AddressCheck::NotReached),
         ] {
-            assert_eq!(judge(told, at_known, at_told), located, "{story}");
+            assert_eq!(classify_announcement(announced, at_known, at_announced), located, "{case}");
         }
     }
 
     #[test]
-    fn what_a_leader_wrote_down_later_counts_more() {
-        let locations = Locations::default();
-        let here = Here { node: NodeId(2), process: [1; 16], peer_address: "b:1".into() };
-        locations.note(NodeId(2), here.clone(), "a:1".into());
-        assert!(locations.knows(NodeId(2), &here));
+    fn later_committed_address_takes_precedence() {
+        let locations = DiscoveredAddresses::default();
+        let announcement =
+            AddressAnnouncement { node: NodeId(2), process: [1; 16], peer_address: "b:1".into() };
+        locations.record(NodeId(2), announcement.clone(), "a:1".into());
+        assert!(locations.knows(NodeId(2), &announcement));
         assert_eq!(locations.address(NodeId(2), "a:1").as_deref(), Some("b:1"));
         assert_eq!(locations.address(NodeId(2), "c:1"), None);
         assert_eq!(locations.address(NodeId(3), "a:1"), None);

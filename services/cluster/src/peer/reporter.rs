@@ -7,48 +7,48 @@ use pipeline::Error;
 use tokio::time::Instant;
 
 use crate::handles::Handles;
-use crate::peer::client::{Leader, Messenger, PATIENCE};
-use crate::protocol::Message;
+use crate::peer::client::{LEADER_RPC_TIMEOUT, LeaderLocation, PeerClient};
+use crate::protocol::MemberRequest;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Reporter {
+pub(crate) struct MemberReporter {
     handles: Handles,
-    messenger: Messenger,
+    peer_client: PeerClient,
 }
 
 #[derive(Clone, Debug)]
-pub(crate) enum Report {
+pub(crate) enum MemberReport {
     Acknowledged(Epoch),
     Forgot(Epoch),
     Moved { api_address: String, peer_address: String, zone: Option<String> },
 }
 
-impl Reporter {
-    pub(crate) fn new(handles: Handles, messenger: Messenger) -> Self {
-        Self { handles, messenger }
+impl MemberReporter {
+    pub(crate) fn new(handles: Handles, peer_client: PeerClient) -> Self {
+        Self { handles, peer_client }
     }
 
     /// Sends a report to the leader, or commits it directly if this node is the leader.
-    pub(crate) async fn tell(&self, report: Report) -> Result<(), Error> {
-        match self.messenger.leader()? {
-            Leader::Here => self.write_down(self.handles.local.node_id(), report).await,
-            Leader::There(leader) => {
-                self.messenger.ask(leader, report.into(), PATIENCE).await.map(drop)
+    pub(crate) async fn send(&self, report: MemberReport) -> Result<(), Error> {
+        match self.peer_client.leader()? {
+            LeaderLocation::Local => self.commit(self.handles.local.node_id(), report).await,
+            LeaderLocation::Remote(leader) => {
+                self.peer_client.request(leader, report.into(), LEADER_RPC_TIMEOUT).await.map(drop)
             }
         }
     }
 
     /// Commits a member's report to the Raft log. Runs on the leader.
-    pub(crate) async fn write_down(&self, node: NodeId, report: Report) -> Result<(), Error> {
-        let until = Instant::now() + PATIENCE;
+    pub(crate) async fn commit(&self, node: NodeId, report: MemberReport) -> Result<(), Error> {
+        let until = Instant::now() + LEADER_RPC_TIMEOUT;
         match report {
-            Report::Acknowledged(epoch) => {
+            MemberReport::Acknowledged(epoch) => {
                 self.handles.system.commit(AcknowledgeEpoch { epoch, node }, until).await?;
             }
-            Report::Forgot(epoch) => {
+            MemberReport::Forgot(epoch) => {
                 self.handles.system.commit(ForgetEpoch { epoch, node }, until).await?;
             }
-            Report::Moved { api_address, peer_address, zone } => {
+            MemberReport::Moved { api_address, peer_address, zone } => {
                 let change = MoveMember { node, api_address, peer_address, zone };
                 self.handles.system.commit(change, until).await?;
             }
@@ -57,12 +57,12 @@ impl Reporter {
     }
 }
 
-impl From<Report> for Message {
-    fn from(report: Report) -> Self {
+impl From<MemberReport> for MemberRequest {
+    fn from(report: MemberReport) -> Self {
         match report {
-            Report::Acknowledged(epoch) => Self::AcknowledgeEpoch { epoch },
-            Report::Forgot(epoch) => Self::ForgotEpoch { epoch },
-            Report::Moved { api_address, peer_address, zone } => {
+            MemberReport::Acknowledged(epoch) => Self::AcknowledgeEpoch { epoch },
+            MemberReport::Forgot(epoch) => Self::ForgotEpoch { epoch },
+            MemberReport::Moved { api_address, peer_address, zone } => {
                 Self::MoveMember { api_address, peer_address, zone }
             }
         }

@@ -9,34 +9,38 @@ use std::time::Duration;
 use model_types::NodeId;
 
 use crate::metrics::MEMBER_ROUND_TRIP;
-use crate::peer::client::Messenger;
-use crate::status::condition::{Setting, Warnings};
+use crate::peer::client::PeerClient;
+use crate::status::condition::{WarningKind, Warnings};
 use crate::status::poller::NodeView;
 
 /// The reported round-trip time is the minimum of this many samples, which filters out delays on a
 /// busy machine.
-const KEPT: usize = 6;
-const LIMIT: Duration = Duration::from_secs(1);
+const SAMPLE_COUNT: usize = 6;
+const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(crate) struct RoundTrips {
-    messenger: Messenger,
+pub(crate) struct RoundTripMonitor {
+    peer_client: PeerClient,
     warnings: Warnings,
     /// The longest round-trip time that the election timeouts tolerate.
-    fitting: Duration,
+    max_round_trip: Duration,
     measured: BTreeMap<NodeId, VecDeque<Duration>>,
 }
 
-impl RoundTrips {
-    pub(crate) fn new(messenger: Messenger, warnings: Warnings, fitting: Duration) -> Self {
-        Self { messenger, warnings, fitting, measured: BTreeMap::new() }
+impl RoundTripMonitor {
+    pub(crate) fn new(
+        peer_client: PeerClient,
+        warnings: Warnings,
+        max_round_trip: Duration,
+    ) -> Self {
+        Self { peer_client, warnings, max_round_trip, measured: BTreeMap::new() }
     }
 
-    pub(crate) async fn look(&mut self, members: &[NodeView]) {
-        for (node, took) in self.messenger.round_trips(LIMIT).await {
+    pub(crate) async fn measure(&mut self, members: &[NodeView]) {
+        for (node, took) in self.peer_client.round_trips(RPC_TIMEOUT).await {
             let measured = self.measured.entry(node).or_default();
             measured.push_back(took);
-            if measured.len() > KEPT {
+            if measured.len() > SAMPLE_COUNT {
                 measured.pop_front();
             }
         }
@@ -45,28 +49,28 @@ impl RoundTrips {
             let measured = self.measured.get(&member.node)?;
             // Warn only with a full set of samples, since the first few may include connection
             // setup.
-            Some((&member.name, *measured.iter().min()?, measured.len() == KEPT))
+            Some((&member.name, *measured.iter().min()?, measured.len() == SAMPLE_COUNT))
         });
-        let mut far = None;
+        let mut slowest = None;
         for (name, least, is_sure) in least {
             MEMBER_ROUND_TRIP.of(&[name]).set(least.as_secs_f64());
-            if is_sure && least > self.fitting {
-                far = far.max(Some((least, name)));
+            if is_sure && least > self.max_round_trip {
+                slowest = slowest.max(Some((least, name)));
             }
         }
-        let told = far.map_or(Ok(()), |(least, name)| {
+        let result = slowest.map_or(Ok(()), |(least, name)| {
             Err(format!(
                 "a round trip to {name} takes about {} ms: increase heartbeat, election_min and \
                  election_max on every node",
                 least.as_millis() / 10 * 10
             ))
         });
-        self.warnings.tell(Setting::Raft, told);
+        self.warnings.report(WarningKind::Raft, result);
     }
 
     /// Clears the samples and the warning when this node is no longer the leader.
-    pub(crate) fn end(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.measured.clear();
-        self.warnings.tell(Setting::Raft, Ok::<_, String>(()));
+        self.warnings.report(WarningKind::Raft, Ok::<_, String>(()));
     }
 }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// A backup that was written and then verified by reading it back.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
-pub struct Verified {
+pub struct VerifiedBackup {
     pub at: Time,
     pub index: u64,
     pub bytes: u64,
@@ -17,7 +17,7 @@ pub(crate) struct BackupStatus {
     /// The backup interval, or `None` if the member has no backup schedule.
     pub(crate) interval_ms: Option<u64>,
     pub(crate) running: bool,
-    pub(crate) last: Option<Verified>,
+    pub(crate) last: Option<VerifiedBackup>,
     /// The time and error message of the last backup attempt, if it failed.
     pub(crate) failed: Option<(Time, String)>,
 }

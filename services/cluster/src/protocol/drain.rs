@@ -4,47 +4,47 @@ use model_types::NodeId;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum LeavingErrand {
+pub(crate) enum DrainRpc {
     /// Requests the receiver's drain status. A node sends this to every member before it grants a
     /// drain.
-    Standing,
+    Poll,
     /// Requests the receiver's drain status for display only, without side effects.
-    Look,
+    Inspect,
     /// Asks the leader for permission to stop.
-    MayEnd,
+    RequestStop,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum LeavingAnswer {
-    Standing(Leave),
+pub(crate) enum DrainResponse {
+    Status(DrainStatus),
     /// The node `by` grants permission to stop.
-    Go {
+    Granted {
         by: NodeId,
     },
-    Wait(Waits),
+    Wait(DrainBlockers),
 }
 
 /// The drain status that a member reports.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub(crate) struct Leave {
+pub(crate) struct DrainStatus {
     /// Identifies this run of the member's process. It changes on restart.
     pub(crate) run: u64,
-    pub(crate) intent: Intent,
-    pub(crate) waits: Option<Waits>,
+    pub(crate) intent: DrainPhase,
+    pub(crate) waits: Option<DrainBlockers>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub(crate) enum Intent {
-    Stays,
+pub(crate) enum DrainPhase {
+    Idle,
     /// The member was asked to drain, and is waiting for permission to stop.
-    Told,
+    Requested,
     /// The member has permission to stop, or is already shutting down.
-    Goes,
+    Stopping,
 }
 
 /// The nodes that a draining member must wait for before it can stop.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-pub struct Waits {
+pub struct DrainBlockers {
     pub nodes: Vec<NodeId>,
     /// Explains what blocks the drain and how to resolve it. `None` if nothing does.
     pub why: Option<String>,

@@ -4,10 +4,10 @@ use golden::{Codec, Decoded, Suite};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::rpc::ErrandReply;
+use super::rpc::RpcResponse;
 use super::{
-    Delegation, ERRAND_PREFIX, Errand, JoinAnswer, JoinRequest, LANE_PREFIX, LeavingAnswer,
-    Located, Message, Reply,
+    AddressCheck, Delegation, DrainResponse, JoinRequest, JoinResponse, MESSAGE_PREFIX,
+    MemberRequest, MemberResponse, PeerRpc, RPC_PREFIX,
 };
 
 struct Postcard;
@@ -26,24 +26,24 @@ impl Codec for Postcard {
 fn cluster_messages_match_the_golden_file() {
     let mut suite = Suite::<Postcard>::default();
 
-    suite.bytes("member.prefix", &[LANE_PREFIX]);
-    suite.message::<Message>("member.request");
-    suite.message::<Reply>("member.response");
+    suite.bytes("member.prefix", &[MESSAGE_PREFIX]);
+    suite.message::<MemberRequest>("member.request");
+    suite.message::<MemberResponse>("member.response");
 
     suite.message::<JoinRequest>("join.request");
-    suite.message::<JoinAnswer>("join.response");
+    suite.message::<JoinResponse>("join.response");
     // The receiver rebuilds these bytes to verify the sender's signature.
     suite.bytes("join.signed_delegation", &golden::sample::<Delegation>().to_sign());
 
-    suite.bytes("rpc.prefix", &[ERRAND_PREFIX]);
-    suite.message::<Errand>("rpc.request");
-    assert_eq!(golden::variant_count::<Errand>(), 5, "add the response of the new request below");
-    suite.message::<ErrandReply<LeavingAnswer>>("rpc.leave.response");
-    suite.message::<ErrandReply<()>>("rpc.takeover.response");
-    suite.message::<ErrandReply<Vec<String>>>("rpc.expected_members.response");
-    suite.message::<ErrandReply<Vec<String>>>("rpc.warnings.response");
-    suite.message::<ErrandReply<bool>>("rpc.settled.response");
-    suite.message::<ErrandReply<Located>>("rpc.locate.response");
+    suite.bytes("rpc.prefix", &[RPC_PREFIX]);
+    suite.message::<PeerRpc>("rpc.request");
+    assert_eq!(golden::variant_count::<PeerRpc>(), 5, "add the response of the new request below");
+    suite.message::<RpcResponse<DrainResponse>>("rpc.leave.response");
+    suite.message::<RpcResponse<()>>("rpc.takeover.response");
+    suite.message::<RpcResponse<Vec<String>>>("rpc.expected_members.response");
+    suite.message::<RpcResponse<Vec<String>>>("rpc.warnings.response");
+    suite.message::<RpcResponse<bool>>("rpc.settled.response");
+    suite.message::<RpcResponse<AddressCheck>>("rpc.locate.response");
 
     // Signed statements travel as opaque bytes, so pin these two here. The golden files of the
     // `model` crate cover the other statement types.

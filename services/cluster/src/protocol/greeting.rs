@@ -10,13 +10,13 @@ pub(crate) struct Greeting {
 }
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct Greeted {
-    pub(crate) stage: Stage,
+pub(crate) struct GreetingResponse {
+    pub(crate) stage: BootstrapStage,
     pub(crate) tag: [u8; 32],
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-pub(crate) enum Stage {
+pub(crate) enum BootstrapStage {
     /// The node's volume has never belonged to a cluster. `expects` is a digest of its configured
     /// members and operators.
     Empty { name: String, expects: [u8; 32] },

@@ -3,18 +3,18 @@
 use model::Member;
 use model_types::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
-use trust::{AdmissionGrant, Operators, OperatorsLink, Statement};
+use trust::{AdmissionGrant, MemberStatement, Operators, OperatorsLink};
 
 use super::challenge::Challenge;
 use super::delegation::SignedDelegation;
-use super::greeting::{Greeted, Greeting};
+use super::greeting::{Greeting, GreetingResponse};
 use super::location::ProcessId;
 
 #[derive(Deserialize, Serialize)]
 pub(crate) enum JoinRequest {
     /// Requests the server's signed member record. The joining node verifies it before it sends its
     /// token.
-    Who,
+    Identify,
     Ask(Box<Ask>),
     /// Signed member records, sent by a member that the server does not know yet.
     Introduce(Vec<Member>),
@@ -23,14 +23,14 @@ pub(crate) enum JoinRequest {
     /// Starts a join in state format 3 and later. The first attempt is answered with an HSM
     /// challenge.
     Apply(Box<Apply>),
-    Prove(Box<Proof>),
+    Prove(Box<ChallengeResponse>),
     /// The joining node's member statement, signed with the key of its token's admission grant.
-    Vouch(Box<Vouched>),
+    Vouch(Box<GrantSignature>),
     /// Requests the history of operator key changes. Used in state format 3 and later.
     Operators,
     /// Operator key changes that the server may have missed. Sent before `Introduce`, so that the
     /// server can verify the member records.
-    Follow(Vec<OperatorsLink>),
+    OperatorChanges(Vec<OperatorsLink>),
     /// Requests the receiver's auto-bootstrap stage. Releases before state format 4 reject this
     /// request.
     Greet(Box<Greeting>),
@@ -43,14 +43,14 @@ pub(crate) enum JoinRequest {
 }
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum JoinAnswer {
+pub(crate) enum JoinResponse {
     /// The operator keys and the server's operator-signed member record.
-    Presence {
+    Identity {
         operators: Operators,
         member: Box<Member>,
     },
     Pending {
-        statement: Statement,
+        statement: MemberStatement,
     },
     Admitted(Box<Admission>),
     Introduced,
@@ -66,13 +66,13 @@ pub(crate) enum JoinAnswer {
     /// Like `Pending`, but the token has an admission grant, so a holder of the grant's key can
     /// approve the join.
     Grantable {
-        statement: Statement,
+        statement: MemberStatement,
         grant: AdmissionGrant,
     },
     Operators {
         links: Vec<OperatorsLink>,
     },
-    Greeted(Box<Greeted>),
+    Greeted(Box<GreetingResponse>),
     Delegate(Option<Box<SignedDelegation>>),
     Process(Option<ProcessId>),
 }
@@ -98,14 +98,14 @@ pub(crate) struct Apply {
 }
 
 #[derive(Deserialize, Serialize)]
-pub(crate) struct Proof {
+pub(crate) struct ChallengeResponse {
     pub(crate) apply: Apply,
     pub(crate) challenge: [u8; 16],
     pub(crate) sealed: Vec<u8>,
 }
 
 #[derive(Deserialize, Serialize)]
-pub(crate) struct Vouched {
+pub(crate) struct GrantSignature {
     pub(crate) apply: Apply,
     pub(crate) signature: Vec<u8>,
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) type ProcessId = [u8; 16];
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub(crate) struct Here {
+pub(crate) struct AddressAnnouncement {
     /// The sender's node ID. An outdated receiver could otherwise mistake the sender for a removed
     /// member that used the same HSM.
     pub(crate) node: NodeId,
@@ -17,9 +17,9 @@ pub(crate) struct Here {
 
 /// The result of verifying a member's announced address.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
-pub(crate) enum Located {
+pub(crate) enum AddressCheck {
     Reached,
     NotReached,
     /// Another process with this member's identity is still running at the previous address.
-    Copy,
+    Duplicate,
 }

@@ -11,10 +11,10 @@ use super::backup::BackupStatus;
 use super::node::{NodeRecovery, NodeStatus};
 
 /// The first byte of a forward channel request that contains one of this module's messages.
-pub const LANE_PREFIX: u8 = 2;
+pub const MESSAGE_PREFIX: u8 = 2;
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum Message {
+pub(crate) enum MemberRequest {
     Status,
     Clock,
     AcknowledgeEpoch {
@@ -47,11 +47,11 @@ pub(crate) enum Message {
     /// Asks how the receiver recovered its state at its last startup.
     Recovery,
     /// Requests the index up to which the receiver has purged its Raft log.
-    Keeps,
+    LogStart,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum Reply {
+pub(crate) enum MemberResponse {
     Done,
     NotLeader { leader: Option<NodeId> },
     Failed(String),
@@ -63,10 +63,10 @@ pub(crate) enum Reply {
     Barrier(u64),
     BackupStatus(BackupStatus),
     Recovery(NodeRecovery),
-    Keeps { from: u64 },
+    LogStart { from: u64 },
 }
 
 /// Builds the error for a response whose type does not match the request.
-pub(crate) fn unexpected(reply: &Reply) -> Error {
+pub(crate) fn unexpected_response(reply: &MemberResponse) -> Error {
     Error::Internal(format!("unexpected response: {reply:?}"))
 }

@@ -1,7 +1,7 @@
 //! The RPCs between members that were added with state format 4. Each has its own response type.
 //!
 //! They use a separate prefix byte on the forward channel, so older releases reject them cleanly
-//! and [`Message`](super::Message) stays unchanged.
+//! and [`MemberRequest`](super::MemberRequest) stays unchanged.
 
 use model_types::{NodeId, TokenId};
 use pipeline::Error;
@@ -9,25 +9,25 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use trust::{AdmissionGrant, OperatorsLink};
 
-use super::drain::LeavingErrand;
-use super::location::Here;
+use super::drain::DrainRpc;
+use super::location::AddressAnnouncement;
 
 /// The first byte of a forward channel request that contains one of this module's RPCs.
-pub const ERRAND_PREFIX: u8 = 3;
+pub const RPC_PREFIX: u8 = 3;
 
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum Errand {
-    Leaving(LeavingErrand),
-    TakeOver(TakeoverErrand),
-    Scaling(ScalingErrand),
-    Condition(ConditionErrand),
+pub(crate) enum PeerRpc {
+    Drain(DrainRpc),
+    TakeOver(TakeoverRpc),
+    Scaling(ScalingRpc),
+    Condition(ConditionRpc),
     /// Announces the sender's address and asks the receiver to verify it.
-    Locate(Here),
+    Locate(AddressAnnouncement),
 }
 
 /// Requests to the leader when operators take control of an auto-bootstrapped cluster.
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum TakeoverErrand {
+pub(crate) enum TakeoverRpc {
     FirstToken { id: TokenId, digest: [u8; 32] },
     TakeOver { link: Option<OperatorsLink>, grant: Option<AdmissionGrant> },
 }
@@ -35,14 +35,14 @@ pub(crate) enum TakeoverErrand {
 /// Requests that the leader sends before it removes a member that the configuration no longer
 /// lists.
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum ScalingErrand {
+pub(crate) enum ScalingRpc {
     /// Requests the member names listed in the receiver's configuration.
     Expected,
 }
 
 /// Requests for details of a member's health.
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) enum ConditionErrand {
+pub(crate) enum ConditionRpc {
     /// Requests the receiver's active warnings.
     Warnings,
     /// Asks whether the receiver is a ready voter with its TLS certificate installed. Version 0.2.0
@@ -52,24 +52,24 @@ pub(crate) enum ConditionErrand {
 
 /// The response to an RPC. `T` is the success type of that RPC.
 #[derive(Debug, Deserialize, Serialize)]
-pub(super) enum ErrandReply<T> {
+pub(super) enum RpcResponse<T> {
     Done(T),
     NotLeader { leader: Option<NodeId> },
     Failed(String),
 }
 
-pub(crate) fn reply<T: Serialize>(outcome: Result<T, Error>) -> Vec<u8> {
+pub(crate) fn encode_response<T: Serialize>(outcome: Result<T, Error>) -> Vec<u8> {
     trust::encode(&match outcome {
-        Ok(value) => ErrandReply::Done(value),
-        Err(Error::NotLeader { leader }) => ErrandReply::NotLeader { leader },
-        Err(error) => ErrandReply::Failed(error.to_string()),
+        Ok(value) => RpcResponse::Done(value),
+        Err(Error::NotLeader { leader }) => RpcResponse::NotLeader { leader },
+        Err(error) => RpcResponse::Failed(error.to_string()),
     })
 }
 
-pub(crate) fn read<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Error> {
+pub(crate) fn decode_response<T: DeserializeOwned>(answer: &[u8]) -> Result<T, Error> {
     match trust::decode(answer).map_err(|error| Error::Internal(error.to_string()))? {
-        ErrandReply::Done(value) => Ok(value),
-        ErrandReply::NotLeader { leader } => Err(Error::NotLeader { leader }),
-        ErrandReply::Failed(why) => Err(Error::Internal(why)),
+        RpcResponse::Done(value) => Ok(value),
+        RpcResponse::NotLeader { leader } => Err(Error::NotLeader { leader }),
+        RpcResponse::Failed(why) => Err(Error::Internal(why)),
     }
 }

@@ -4,17 +4,17 @@ mod drain_state;
 mod readiness_probes;
 mod warnings;
 
-pub(crate) use drain_state::Notice;
-pub use readiness_probes::Steering;
-pub use warnings::{Setting, Warnings};
+pub(crate) use drain_state::DrainState;
+pub use readiness_probes::ReadinessProbes;
+pub use warnings::{WarningKind, Warnings};
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use model::{Broken, Standing, view};
+use model::{MembershipState, StateReadError, view};
 use model_types::{MemberRole, NodeId};
-use raft_store::{Storage, StorageState};
+use raft_store::{DiskStatus, StorageState};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use wrapping::Unwrapper;
@@ -24,15 +24,15 @@ use crate::protocol::{NodeRecovery, NodeStatus, Phase, Role};
 use crate::status::lag::is_caught_up;
 
 /// How long a node stays ready without a leader. A normal election finishes within this time.
-const ELECTION: Duration = Duration::from_secs(3);
+const LEADERLESS_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
-const COPY: &str = "another process runs as this node at its previous address: this one is a copy and does not \
+const DUPLICATE_NODE_MESSAGE: &str = "another process runs as this node at its previous address: this one is a copy and does not \
      vote. Stop it, and give this machine its own data directory and HSM token. If this process \
      is the right one, stop the other and restart this one";
 
 /// Tracks this node's health, readiness and drain state. Clones share state.
 #[derive(Clone, Debug)]
-pub struct Condition(Arc<Inner>);
+pub struct NodeCondition(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -41,47 +41,47 @@ struct Inner {
     draining: AtomicBool,
     /// `false` while the node is waiting for a TLS certificate from the cluster CA.
     certified: AtomicBool,
-    notice: Notice,
-    steering: Steering,
+    drain_state: DrainState,
+    readiness_probes: ReadinessProbes,
     warnings: Warnings,
     /// Set if the node was removed from the cluster: a message that tells the operator what to do.
     removed: watch::Sender<Option<&'static str>>,
     /// Explains to the operator why this node has no leader, and what to do.
     outage: watch::Sender<Option<String>>,
     /// Whether another process is running with this node's identity.
-    is_copy: AtomicBool,
+    is_duplicate: AtomicBool,
 }
 
 /// A point-in-time summary of this node's health.
 #[derive(Clone, Debug)]
-pub struct Health {
+pub struct NodeHealth {
     pub node_id: NodeId,
     pub phase: Phase,
     pub role: Role,
     pub leader: Option<NodeId>,
     pub hsm_kind: &'static str,
     pub hsm_healthy: bool,
-    pub storage: Storage,
+    pub storage: DiskStatus,
     pub version: String,
     /// Whether the node has been removed from the cluster.
     pub removed: bool,
 }
 
-impl Condition {
+impl NodeCondition {
     pub(crate) fn new(handles: Handles, unwrapper: Unwrapper, warnings: Warnings) -> Self {
         let (draining, certified) = (AtomicBool::new(false), AtomicBool::new(true));
-        let (notice, steering) = (Notice::new(handles.local.now()), Steering::default());
+        let (notice, steering) = (DrainState::new(handles.local.now()), ReadinessProbes::default());
         Self(Arc::new(Inner {
             handles,
             unwrapper,
             draining,
             certified,
-            notice,
-            steering,
+            drain_state: notice,
+            readiness_probes: steering,
             warnings,
             removed: watch::Sender::default(),
             outage: watch::Sender::default(),
-            is_copy: AtomicBool::new(false),
+            is_duplicate: AtomicBool::new(false),
         }))
     }
 
@@ -95,44 +95,44 @@ impl Condition {
     }
 
     /// Returns the state of any request to drain this node.
-    pub(crate) fn notice(&self) -> &Notice {
-        &self.0.notice
+    pub(crate) fn drain_state(&self) -> &DrainState {
+        &self.0.drain_state
     }
 
     /// Records whether the node serves a certificate from the cluster CA. The node is not ready
     /// until it does.
-    pub(crate) fn certify(&self, certified: bool) {
+    pub(crate) fn set_certificate_installed(&self, certified: bool) {
         self.0.certified.store(certified, Ordering::Relaxed);
     }
 
     /// Withdraws from Raft because member `by` found another process with this node's identity at
     /// its previous address. Two processes voting under one ID could elect two leaders, so this one
     /// stays out until an operator intervenes.
-    pub(crate) fn stand_aside(&self, by: NodeId) {
-        if !self.0.is_copy.swap(true, Ordering::Relaxed) {
+    pub(crate) fn mark_duplicate(&self, by: NodeId) {
+        if !self.0.is_duplicate.swap(true, Ordering::Relaxed) {
             self.0.handles.replica.withdraw();
-            tracing::error!(told_by = by.0, "{COPY}");
+            tracing::error!(told_by = by.0, "{DUPLICATE_NODE_MESSAGE}");
         }
     }
 
-    pub(crate) fn stands_aside(&self) -> bool {
-        self.0.is_copy.load(Ordering::Relaxed)
+    pub(crate) fn is_duplicate(&self) -> bool {
+        self.0.is_duplicate.load(Ordering::Relaxed)
     }
 
     /// Returns a message for the operator if this node was removed or is a duplicate of another
     /// process.
-    pub fn outside(&self) -> Option<&'static str> {
-        self.removed().or_else(|| self.stands_aside().then_some(COPY))
+    pub fn exclusion_reason(&self) -> Option<&'static str> {
+        self.removal_reason().or_else(|| self.is_duplicate().then_some(DUPLICATE_NODE_MESSAGE))
     }
 
     /// Returns a message for the operator if this node was removed and cannot rejoin automatically.
-    pub fn removed(&self) -> Option<&'static str> {
+    pub fn removal_reason(&self) -> Option<&'static str> {
         *self.0.removed.borrow()
     }
 
     /// Waits until the node has been in the removed state for all of `span`, then returns the
     /// message for the operator.
-    pub async fn stays_removed(&self, span: Duration) -> &'static str {
+    pub async fn wait_until_removed_for(&self, span: Duration) -> &'static str {
         let mut removed = self.0.removed.subscribe();
         loop {
             let why = removed.wait_for(Option::is_some).await.ok().and_then(|why| *why);
@@ -145,20 +145,20 @@ impl Condition {
 
     /// Returns the reason and remedy if this node is fenced, meaning that it neither votes nor
     /// acknowledges log entries.
-    pub fn doubt(&self) -> Option<String> {
-        self.0.handles.replica.watch_doubt().borrow().as_ref().map(ToString::to_string)
+    pub fn fence_reason(&self) -> Option<String> {
+        self.0.handles.replica.watch_fence().borrow().as_ref().map(ToString::to_string)
     }
 
     /// Background task that raises a warning in the status and metrics while this node is fenced.
-    pub(crate) async fn warn_of_doubts(self) {
-        let mut doubts = self.0.handles.replica.watch_doubt();
+    pub(crate) async fn warn_while_fenced(self) {
+        let mut doubts = self.0.handles.replica.watch_fence();
         doubts.mark_changed();
         while doubts.changed().await.is_ok() {
-            self.0.warnings.tell(Setting::Doubt, self.doubt().map_or(Ok(()), Err));
+            self.0.warnings.report(WarningKind::Fenced, self.fence_reason().map_or(Ok(()), Err));
         }
     }
 
-    pub(crate) fn show_removed(&self, why: Option<&'static str>) {
+    pub(crate) fn set_removal_reason(&self, why: Option<&'static str>) {
         if self.0.removed.send_replace(why) != why
             && let Some(why) = why
         {
@@ -166,14 +166,14 @@ impl Condition {
         }
     }
 
-    pub(crate) fn show_outage(&self, why: Option<String>) {
+    pub(crate) fn set_outage_reason(&self, why: Option<String>) {
         self.0.outage.send_replace(why);
     }
 
     /// Explains why this node is not ready. Returns `None` if it is ready or merely draining.
     pub fn why_not_ready(&self) -> Option<String> {
         let replica = &self.0.handles.replica;
-        if !replica.was_led_within(ELECTION) {
+        if !replica.had_leader_within(LEADERLESS_GRACE_PERIOD) {
             let outage = self.0.outage.borrow().clone();
             Some(outage.unwrap_or_else(|| "it is waiting for a leader".into()))
         } else if !replica.is_recovered() {
@@ -186,18 +186,18 @@ impl Condition {
     }
 
     /// Returns the tracker of readiness probes from load balancers and orchestrators.
-    pub fn steering(&self) -> &Steering {
-        &self.0.steering
+    pub fn readiness_probes(&self) -> &ReadinessProbes {
+        &self.0.readiness_probes
     }
 
     pub(crate) fn warnings(&self) -> &Warnings {
         &self.0.warnings
     }
 
-    pub fn health(&self) -> Health {
+    pub fn health(&self) -> NodeHealth {
         let Inner { handles, unwrapper, .. } = &*self.0;
         let status = handles.replica.status();
-        let phase = if self.is_draining() || self.0.notice.is_told() {
+        let phase = if self.is_draining() || self.0.drain_state.is_requested() {
             Phase::Draining
         } else if status.role == raft_store::Role::Learner && !self.is_permanent_learner() {
             Phase::Joining
@@ -214,17 +214,20 @@ impl Condition {
             | raft_store::Role::Candidate
             | raft_store::Role::Stopped => Role::Follower,
         };
-        Health {
+        NodeHealth {
             node_id: handles.local.node_id(),
             phase,
             role,
             // Report the leader only if it was heard from recently, since it may have died.
-            leader: handles.local.leader().filter(|_| handles.replica.was_led_within(ELECTION)),
+            leader: handles
+                .local
+                .leader()
+                .filter(|_| handles.replica.had_leader_within(LEADERLESS_GRACE_PERIOD)),
             hsm_kind: unwrapper.slot().info().kind,
             hsm_healthy: unwrapper.is_healthy(),
             storage: status.storage,
             version: handles.local.node().version.clone(),
-            removed: self.removed().is_some(),
+            removed: self.removal_reason().is_some(),
         }
     }
 
@@ -233,15 +236,17 @@ impl Condition {
     pub fn can_serve(&self) -> bool {
         let replica = &self.0.handles.replica;
         !self.is_draining()
-            && !self.stands_aside()
-            && replica.was_led_within(ELECTION)
+            && !self.is_duplicate()
+            && replica.had_leader_within(LEADERLESS_GRACE_PERIOD)
             && replica.is_recovered()
     }
 
     /// Returns whether load balancers should send requests here. A node that was asked to drain is
     /// not ready, but still serves requests that arrive.
     pub fn is_ready(&self) -> bool {
-        self.can_serve() && self.0.certified.load(Ordering::Relaxed) && !self.0.notice.is_told()
+        self.can_serve()
+            && self.0.certified.load(Ordering::Relaxed)
+            && !self.0.drain_state.is_requested()
     }
 
     /// Returns whether a rolling update may proceed to the next node: this one is ready, caught up,
@@ -250,7 +255,7 @@ impl Condition {
         let status = self.0.handles.replica.status();
         let me = self.0.handles.local.node_id();
         self.is_ready()
-            && self.doubt().is_none()
+            && self.fence_reason().is_none()
             && !status.voters.is_empty()
             && (status.voters.iter().all(|half| half.contains(&me)) || self.is_permanent_learner())
             && is_caught_up(status.applied_index, status.commit_index)
@@ -262,7 +267,7 @@ impl Condition {
         let member =
             handles.local.read(|view| view::member(view, handles.local.node_id())).ok().flatten();
         member.is_some_and(|member| {
-            member.role == MemberRole::Learner && member.standing != Standing::Removed
+            member.role == MemberRole::Learner && member.standing != MembershipState::Removed
         })
     }
 
@@ -272,24 +277,28 @@ impl Condition {
     }
 
     /// Returns whether this node is healthy enough to be the leader.
-    pub(crate) fn is_fit(&self) -> bool {
+    pub(crate) fn is_fit_to_lead(&self) -> bool {
         let Inner { handles, unwrapper, .. } = &*self.0;
         // A node that is about to stop must not be chosen for a leadership transfer.
         let healthy = unwrapper.is_healthy()
-            && handles.local.knows_recent_uses()
-            && self.doubt().is_none()
+            && handles.local.knows_recent_operations()
+            && self.fence_reason().is_none()
             && !self.is_draining()
-            && !self.0.notice.is_told()
+            && !self.0.drain_state.is_requested()
             && handles.replica.storage().state == StorageState::Ok;
         let found = handles.local.read(|view| {
             let cluster = view::cluster(view)?;
-            Ok::<_, Broken>((cluster.is_some(), view::member(view, handles.local.node_id())?))
+            Ok::<_, StateReadError>((
+                cluster.is_some(),
+                view::member(view, handles.local.node_id())?,
+            ))
         });
         match found {
             // The cluster is not initialized yet, so there is no KEK to check for.
             Ok((false, _)) => healthy,
             Ok((true, member)) => {
-                let admitted = member.is_none_or(|member| member.standing == Standing::Admitted);
+                let admitted =
+                    member.is_none_or(|member| member.standing == MembershipState::Admitted);
                 healthy && admitted && unwrapper.holds_all()
             }
             Err(_) => false,
@@ -302,13 +311,13 @@ impl Condition {
         let health = self.health();
         let status = handles.replica.status();
         let reason = match &*unwrapper.slot().health().borrow() {
-            hsm::Health::Healthy => None,
-            hsm::Health::Unhealthy(reason) => Some(reason.clone()),
+            hsm::SlotHealth::Healthy => None,
+            hsm::SlotHealth::Unhealthy(reason) => Some(reason.clone()),
         };
         NodeStatus {
             // A fenced node still serves requests, but reports `Recovering` so that it is not
             // counted towards a quorum.
-            phase: if self.doubt().is_some() { Phase::Recovering } else { health.phase },
+            phase: if self.fence_reason().is_some() { Phase::Recovering } else { health.phase },
             role: health.role,
             hsm_kind: health.hsm_kind.to_owned(),
             hsm_healthy: health.hsm_healthy,
@@ -318,7 +327,7 @@ impl Condition {
             digest_index: status.state_digest.index,
             digest: status.state_digest.value,
             version: health.version,
-            fit: self.is_fit(),
+            fit: self.is_fit_to_lead(),
         }
     }
 
@@ -335,7 +344,7 @@ impl Condition {
 
     /// Returns the index up to which the Raft log has been purged. This node has no older
     /// snapshots.
-    pub(crate) fn keeps_from(&self) -> u64 {
+    pub(crate) fn log_start_index(&self) -> u64 {
         self.0.handles.replica.status().purged_index
     }
 }

@@ -2,9 +2,9 @@
 
 /// The number of log entries by which a caught-up member may lag. Under load this is a few tens of
 /// milliseconds.
-pub(crate) const CAUGHT_UP: u64 = 1024;
+pub(crate) const MAX_LAG_ENTRIES: u64 = 1024;
 
 /// Returns whether a member at log index `has` is close enough to the commit index to lead or vote.
 pub(crate) fn is_caught_up(has: u64, committed: u64) -> bool {
-    has + CAUGHT_UP >= committed
+    has + MAX_LAG_ENTRIES >= committed
 }

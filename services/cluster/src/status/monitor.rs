@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use model::Survives;
+use model::ToleratedFailures;
 
 use model_types::LongWait;
 
@@ -14,47 +14,47 @@ use crate::handles::Handles;
 use crate::metrics::{
     MEMBER_LAG, MEMBER_ROUND_TRIP, MEMBER_UP, SURVIVES_NODES, SURVIVES_ZONES, VOTERS,
 };
-use crate::peer::round_trips::RoundTrips;
-use crate::status::poller::{NodeView, Survey, Surveyor};
+use crate::peer::round_trips::RoundTripMonitor;
+use crate::status::poller::{MemberSurvey, NodeView, StatusPoller};
 
 /// How often the leader polls every member. Each poll costs an RPC per member, but an operator
 /// watching the log for a new member should not wait long.
-const LOOK: LongWait = LongWait::from_secs(5);
+const POLL_INTERVAL: LongWait = LongWait::from_secs(5);
 
 /// Whether each member, by name, responded to the previous poll.
-type Shown = BTreeMap<String, bool>;
+type MemberReachability = BTreeMap<String, bool>;
 
 #[derive(Debug)]
-pub(crate) struct Monitor {
+pub(crate) struct MemberMonitor {
     pub(crate) handles: Handles,
-    pub(crate) surveyor: Surveyor,
-    pub(crate) round_trips: RoundTrips,
+    pub(crate) status_poller: StatusPoller,
+    pub(crate) round_trips: RoundTripMonitor,
 }
 
-impl Monitor {
-    pub(crate) async fn keep(mut self) {
+impl MemberMonitor {
+    pub(crate) async fn run(mut self) {
         let mut leader = self.handles.local.watch_leader();
-        let mut shown = Shown::new();
+        let mut published = MemberReachability::new();
         loop {
             let me = self.handles.local.node_id();
             let leads = leader.borrow_and_update().is_some_and(|(_, leader)| leader == me);
-            let survey = if leads { self.surveyor.survey().await.ok() } else { None };
-            log(survey.as_ref(), &shown);
-            shown = show(survey.as_ref(), &shown);
+            let survey = if leads { self.status_poller.survey().await.ok() } else { None };
+            log_changes(survey.as_ref(), &published);
+            published = publish_metrics(survey.as_ref(), &published);
             match &survey {
-                Some(survey) => self.round_trips.look(&survey.nodes).await,
-                None => self.round_trips.end(),
+                Some(survey) => self.round_trips.measure(&survey.nodes).await,
+                None => self.round_trips.reset(),
             }
             tokio::select! {
                 Ok(()) = leader.changed() => {}
-                () = tokio::time::sleep(LOOK.duration()) => {}
+                () = tokio::time::sleep(POLL_INTERVAL.duration()) => {}
             }
         }
     }
 }
 
 /// Logs members that have become unreachable, or reachable again, since the previous poll.
-fn log(survey: Option<&Survey>, before: &Shown) {
+fn log_changes(survey: Option<&MemberSurvey>, before: &MemberReachability) {
     for NodeView { node, name, peer_address, silence, .. } in
         survey.into_iter().flat_map(|survey| &survey.nodes)
     {
@@ -69,28 +69,32 @@ fn log(survey: Option<&Survey>, before: &Shown) {
 }
 
 /// Updates the per-member metrics, and removes those of members that have left.
-fn show(survey: Option<&Survey>, before: &Shown) -> Shown {
+fn publish_metrics(
+    survey: Option<&MemberSurvey>,
+    before: &MemberReachability,
+) -> MemberReachability {
     let nodes = survey.map_or(&[][..], |survey| &survey.nodes);
-    let now: Shown = nodes.iter().map(|node| (node.name.clone(), node.status.is_some())).collect();
+    let now: MemberReachability =
+        nodes.iter().map(|node| (node.name.clone(), node.status.is_some())).collect();
     for gone in before.keys().filter(|name| !now.contains_key(*name)) {
-        MEMBER_UP.forget(&[gone]);
-        MEMBER_LAG.forget(&[gone]);
-        MEMBER_ROUND_TRIP.forget(&[gone]);
+        MEMBER_UP.remove(&[gone]);
+        MEMBER_LAG.remove(&[gone]);
+        MEMBER_ROUND_TRIP.remove(&[gone]);
     }
     for node in nodes {
         MEMBER_UP.of(&[&node.name]).set(node.status.is_some());
         match node.lag {
             Some(lag) => MEMBER_LAG.of(&[&node.name]).set(lag),
-            None => MEMBER_LAG.forget(&[&node.name]),
+            None => MEMBER_LAG.remove(&[&node.name]),
         }
     }
-    let Some(Survey { halves, .. }) = survey else {
+    let Some(MemberSurvey { halves, .. }) = survey else {
         for gauge in [&SURVIVES_NODES, &SURVIVES_ZONES, &VOTERS] {
-            gauge.forget(&[]);
+            gauge.remove(&[]);
         }
         return now;
     };
-    let Survives { nodes, zones } = model::survives(halves);
+    let ToleratedFailures { nodes, zones } = model::tolerated_failures(halves);
     SURVIVES_NODES.of(&[]).set(nodes);
     SURVIVES_ZONES.of(&[]).set(zones);
     VOTERS.of(&[]).set(halves.iter().map(Vec::len).min().unwrap_or(0));

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
-use crate::status::condition::Condition;
-use crate::status::poller::Surveyor;
+use crate::status::condition::NodeCondition;
+use crate::status::poller::StatusPoller;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Nodes that start together need a moment to find each other.
@@ -26,8 +26,8 @@ const NO_LEADER: &str = "no leader has reached this node, although a majority of
 pub(crate) struct OutageReporter {
     pub(crate) handles: Handles,
     pub(crate) roster: Arc<Roster>,
-    pub(crate) surveyor: Surveyor,
-    pub(crate) condition: Condition,
+    pub(crate) status_poller: StatusPoller,
+    pub(crate) condition: NodeCondition,
 }
 
 impl OutageReporter {
@@ -45,7 +45,7 @@ impl OutageReporter {
     /// report their own messages instead.
     fn is_leaderless(&self) -> bool {
         self.condition.health().leader.is_none()
-            && self.condition.outside().is_none()
+            && self.condition.exclusion_reason().is_none()
             && !self.condition.is_draining()
             && !self.handles.replica.status().voters.is_empty()
     }
@@ -63,10 +63,10 @@ impl OutageReporter {
                 tracing::warn!("{why}");
                 (logged, log_again) = (Some(why.clone()), Instant::now() + LOG_INTERVAL);
             }
-            self.condition.show_outage(Some(why));
+            self.condition.set_outage_reason(Some(why));
             sleep(POLL_INTERVAL).await;
         }
-        self.condition.show_outage(None);
+        self.condition.set_outage_reason(None);
         if let Some(leader) = logged.and(self.condition.health().leader) {
             tracing::info!(%leader, seconds = began.elapsed().as_secs(), "this node has a leader again");
         }
@@ -75,7 +75,7 @@ impl OutageReporter {
     /// Describes the outage if this node cannot reach a quorum. A joint configuration needs a
     /// majority in both voter sets.
     async fn lost_quorum(&self) -> Option<String> {
-        let statuses = self.surveyor.statuses().await;
+        let statuses = self.status_poller.statuses().await;
         let is_silent = |node: &&NodeId| !statuses.get(node).is_some_and(Result::is_ok);
         let name = |node: &NodeId| {
             self.roster

@@ -4,39 +4,41 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Cluster, Deletion, EpochState, KekEpoch, KekPolicy, Key, Kit, Member, Remains, Standing,
-    Succession, Survives, view,
+    Cluster, Deletion, EpochState, KekEpoch, KekPolicy, Key, Kit, Member, MembershipState,
+    ResidualCopies, Succession, ToleratedFailures, view,
 };
 use model_types::{
     ClusterId, Epoch, KeyId, KitId, Lineage, Namespace, NodeId, Revision, Span, Time, Version,
 };
-use pipeline::{Error, Invocation, ReadCluster, Seen, Sight};
+use pipeline::{AuthorizationContext, Error, ReadCluster, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 
-use crate::auto_bootstrap::{InstallationStatus, Unattended};
+use crate::auto_bootstrap::{AutoAdmission, AutoBootstrapStatus};
 use crate::backup::{BackupView, ScheduledBackups};
 use crate::exposures::ExposureView;
-use crate::formats::{FormatSwitch, Formats, held_up};
+use crate::formats::{FormatPoller, FormatSwitch, pending_switch};
 use crate::handles::Handles;
-use crate::kek::{Damaged, Departing, KitSummary, Outgoing, departing, kit_summaries, outgoing};
-use crate::membership::drain::Leaving;
+use crate::kek::{
+    DamagedVersions, KitSummary, OldEpoch, OutgoingEpoch, departing, kit_summaries, outgoing,
+};
+use crate::membership::drain::DrainCoordinator;
 use crate::membership::roster::Roster;
-use crate::protocol::{NodeRecovery, Waits};
+use crate::protocol::{DrainBlockers, NodeRecovery};
 use crate::status::follow_ups::FollowUps;
-use crate::status::poller::{FAN_OUT, NodeView, Surveyor};
+use crate::status::poller::{BROADCAST_TIMEOUT, NodeView, StatusPoller};
 
 /// Serves the cluster status.
 #[derive(Clone, Debug)]
-pub struct Overview {
+pub struct StatusService {
     pub(crate) follow_ups: FollowUps,
     pub(crate) handles: Handles,
     pub(crate) roster: Arc<Roster>,
-    pub(crate) surveyor: Surveyor,
-    pub(crate) formats: Formats,
-    pub(crate) damaged: Damaged,
-    pub(crate) leaving: Leaving,
+    pub(crate) status_poller: StatusPoller,
+    pub(crate) formats: FormatPoller,
+    pub(crate) damaged: DamagedVersions,
+    pub(crate) drain: DrainCoordinator,
     pub(crate) backups: ScheduledBackups,
-    pub(crate) unattended: Unattended,
+    pub(crate) auto_admission: AutoAdmission,
 }
 
 /// The data behind `GET /v1/cluster`.
@@ -56,13 +58,13 @@ pub struct ClusterStatus {
     /// are omitted.
     pub recoveries: BTreeMap<NodeId, NodeRecovery>,
     /// The draining members, and what blocks each from stopping.
-    pub leaving: BTreeMap<NodeId, Waits>,
+    pub leaving: BTreeMap<NodeId, DrainBlockers>,
     /// The active warnings of each member, one line per warning.
     #[serde(default)]
     pub warnings: BTreeMap<NodeId, Vec<String>>,
     pub kek: KekStatus,
     pub nodes: Vec<NodeView>,
-    pub survives: Survives,
+    pub survives: ToleratedFailures,
     pub kits: Vec<KitSummary>,
     /// Set if this cluster was restored or recovered from an earlier cluster.
     pub succession: Option<Succession>,
@@ -71,7 +73,7 @@ pub struct ClusterStatus {
     /// The HSMs that were reported lost.
     pub exposures: Vec<ExposureView>,
     /// The auto-bootstrap status, or `None` if the cluster was bootstrapped manually.
-    pub installation: Option<InstallationStatus>,
+    pub installation: Option<AutoBootstrapStatus>,
     /// The status of the audit log's copies. Left empty here and filled in from the audit service.
     #[serde(default)]
     pub audit: Option<model::AuditCopies>,
@@ -80,7 +82,7 @@ pub struct ClusterStatus {
     pub left_out: Vec<(Namespace, String)>,
     /// When key material was last destroyed, and which logs and backups still contain it.
     #[serde(default)]
-    pub destroyed: Option<(Time, Remains)>,
+    pub destroyed: Option<(Time, ResidualCopies)>,
     /// Keys exposed by a lost HSM whose owners have neither marked them compromised nor accepted
     /// the risk.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -107,11 +109,11 @@ pub struct KekStatus {
     /// The members that have not imported the active KEK.
     pub absent: Vec<NodeId>,
     /// Older KEK epochs that are being retired, and what still depends on them.
-    pub outgoing: Vec<Outgoing>,
+    pub outgoing: Vec<OutgoingEpoch>,
 }
 
 /// The parts of the cluster status that come from the replicated state.
-struct Found {
+struct StoredStatus {
     cluster: Cluster,
     members: Vec<Member>,
     kits: Vec<Kit>,
@@ -119,7 +121,7 @@ struct Found {
     succession: Option<Succession>,
     exposures: Vec<ExposureView>,
     active: KekEpoch,
-    departing: Vec<Departing>,
+    departing: Vec<OldEpoch>,
     /// The number of key versions wrapped under the active KEK, out of `total`.
     rewrapped: u64,
     total: u64,
@@ -129,85 +131,96 @@ struct Found {
     deletion: Option<Deletion>,
 }
 
-impl Overview {
-    pub async fn show(&self, invocation: &mut Invocation) -> Result<Seen<ClusterStatus>, Error> {
+impl StatusService {
+    pub async fn show(
+        &self,
+        invocation: &mut RequestContext,
+    ) -> Result<ReadResponse<ClusterStatus>, Error> {
         let damaged = self.damaged.all();
-        let found = |view: &Sight<'_>| find(view, &damaged);
-        let Seen { value: found, index } =
-            self.handles.requests.read::<ReadCluster, _>(invocation, found).await?;
-        let (survey, backups, formats, recoveries, leaving, warnings, keeps) = tokio::join!(
-            self.surveyor.survey(),
+        let stored = |view: &AuthorizationContext<'_>| read_state(view, &damaged);
+        let ReadResponse { value: stored, index } =
+            self.handles.requests.read::<ReadCluster, _>(invocation, stored).await?;
+        let (survey, backups, formats, recoveries, leaving, warnings, log_starts) = tokio::join!(
+            self.status_poller.survey(),
             self.backups.view(),
-            self.formats.ask(FAN_OUT),
-            self.surveyor.recoveries(),
-            self.leaving.told(),
-            self.surveyor.warnings(),
-            self.surveyor.keeps()
+            self.formats.poll(BROADCAST_TIMEOUT),
+            self.status_poller.recoveries(),
+            self.drain.draining_members(),
+            self.status_poller.warnings(),
+            self.status_poller.log_start_indexes()
         );
         let survey = survey?;
         let status = self.handles.replica.status();
         let members = self.roster.peers().into_keys();
-        let kits = kit_summaries(&self.roster.pinned(), &found.kits, &found.escrow);
+        let kits = kit_summaries(&self.roster.pinned(), &stored.kits, &stored.escrow);
         let last_backup = backups.as_ref().and_then(|backups| backups.last);
         let last_backup = last_backup.map(|(_, last)| last.index);
         let follow_ups = self.follow_ups.list().await?;
         let value = ClusterStatus {
-            cluster: found.cluster.id,
-            lineage: found.cluster.lineage,
+            cluster: stored.cluster.id,
+            lineage: stored.cluster.lineage,
             leader: self.handles.local.leader(),
             term: status.term,
             commit_index: status.commit_index,
-            format: found.cluster.format,
-            format_switch: held_up(found.cluster.format, members, &formats),
+            format: stored.cluster.format,
+            format_switch: pending_switch(stored.cluster.format, members, &formats),
             formats,
             recoveries,
             leaving,
             warnings,
-            survives: model::survives(&survey.halves),
+            survives: model::tolerated_failures(&survey.halves),
             nodes: survey.nodes,
             kits,
             backups,
-            installation: self.unattended.status()?,
+            installation: self.auto_admission.status()?,
             audit: None,
             left_out: follow_ups.to_rotate,
             exposed_keys: follow_ups.exposed,
-            destroyed: found
+            destroyed: stored
                 .deletion
-                .map(|last| (last.at, self.remains_of(last.revision, &keeps, last_backup))),
-            succession: found.succession.clone(),
-            exposures: found.exposures.clone(),
-            kek: found.kek(&keeps, last_backup),
+                .map(|last| (last.at, self.remains_of(last.revision, &log_starts, last_backup))),
+            succession: stored.succession.clone(),
+            exposures: stored.exposures.clone(),
+            kek: stored.kek(&log_starts, last_backup),
         };
-        Ok(Seen { value, index })
+        Ok(ReadResponse { value, index })
     }
 
     /// Returns the logs and backups that still contain a destroyed key's material, or `None` if the
     /// key is not destroyed.
-    pub async fn remains(&self, key: &Key) -> Option<Remains> {
+    pub async fn remains(&self, key: &Key) -> Option<ResidualCopies> {
         key.state.destroyed_at()?;
-        let asked = async { tokio::join!(self.surveyor.keeps(), self.backups.view()) };
-        let (keeps, backups) = Box::pin(asked).await;
+        let asked =
+            async { tokio::join!(self.status_poller.log_start_indexes(), self.backups.view()) };
+        let (log_starts, backups) = Box::pin(asked).await;
         let last_backup = backups.and_then(|backups| backups.last).map(|(_, last)| last.index);
-        Some(self.remains_of(key.revision, &keeps, last_backup))
+        Some(self.remains_of(key.revision, &log_starts, last_backup))
     }
 
     fn remains_of(
         &self,
         left: Revision,
-        keeps: &BTreeMap<NodeId, u64>,
+        log_starts: &BTreeMap<NodeId, u64>,
         last_backup: Option<u64>,
-    ) -> Remains {
+    ) -> ResidualCopies {
         let members = self.roster.peers().into_keys();
-        Remains::of(left, members.map(|node| (node, keeps.get(&node).copied())), last_backup)
+        ResidualCopies::locate(
+            left,
+            members.map(|node| (node, log_starts.get(&node).copied())),
+            last_backup,
+        )
     }
 }
 
-fn find(view: &Sight<'_>, damaged: &BTreeSet<(KeyId, Version)>) -> Result<Found, Error> {
+fn read_state(
+    view: &AuthorizationContext<'_>,
+    damaged: &BTreeSet<(KeyId, Version)>,
+) -> Result<StoredStatus, Error> {
     let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
     let epochs = view::epochs(view)?;
     let mut total = 0;
     for epoch in &epochs {
-        total += view::count_under(view, epoch.epoch)?;
+        total += view::count_under_epoch(view, epoch.epoch)?;
     }
     let departing = departing(view, &epochs, damaged)?;
     let active = epochs.into_iter().find(|epoch| epoch.epoch == cluster.active_epoch);
@@ -217,7 +230,7 @@ fn find(view: &Sight<'_>, damaged: &BTreeSet<(KeyId, Version)>) -> Result<Found,
         let versions = view::count_exposed(view, &exposure)?;
         exposures.push(ExposureView { exposure, versions });
     }
-    Ok(Found {
+    Ok(StoredStatus {
         members: view::members(view)?,
         kits: view::kits(view)?,
         escrow: view::escrow(view, cluster.active_epoch)?,
@@ -225,7 +238,7 @@ fn find(view: &Sight<'_>, damaged: &BTreeSet<(KeyId, Version)>) -> Result<Found,
         exposures,
         active,
         departing,
-        rewrapped: view::count_under(view, cluster.active_epoch)?,
+        rewrapped: view::count_under_epoch(view, cluster.active_epoch)?,
         total,
         wraps: view::wraps(view, cluster.active_epoch)?.all,
         now: view::now(view)?,
@@ -235,14 +248,14 @@ fn find(view: &Sight<'_>, damaged: &BTreeSet<(KeyId, Version)>) -> Result<Found,
     })
 }
 
-impl Found {
-    fn kek(self, keeps: &BTreeMap<NodeId, u64>, last_backup: Option<u64>) -> KekStatus {
+impl StoredStatus {
+    fn kek(self, log_starts: &BTreeMap<NodeId, u64>, last_backup: Option<u64>) -> KekStatus {
         let Self { active, members, .. } = self;
         let (holders, absent): (Vec<&Member>, Vec<&Member>) = members
             .iter()
-            .filter(|member| member.standing != Standing::Removed)
+            .filter(|member| member.standing != MembershipState::Removed)
             .partition(|member| active.acknowledged.contains(&member.node));
-        let sites: BTreeSet<String> = holders.iter().map(|member| site(member)).collect();
+        let sites: BTreeSet<String> = holders.iter().map(|member| zone_key(member)).collect();
         KekStatus {
             epoch: active.epoch,
             state: active.state,
@@ -255,12 +268,12 @@ impl Found {
             age: Span(self.now.0.saturating_sub(active.made_at.0)),
             policy: self.policy,
             absent: absent.iter().map(|member| member.node).collect(),
-            outgoing: outgoing(self.departing, &members, keeps, last_backup),
+            outgoing: outgoing(self.departing, &members, log_starts, last_backup),
         }
     }
 }
 
 /// Returns the member's zone. A node without a zone counts as a zone of its own.
-fn site(member: &Member) -> String {
+fn zone_key(member: &Member) -> String {
     member.zone.clone().unwrap_or_else(|| format!("\0{}", member.node))
 }

@@ -3,41 +3,42 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{Standing, Voter, view};
+use model::{MembershipState, Voter, view};
 use model_types::{MemberRole, NodeId, Time};
 use pipeline::Error;
-use raft_store::Storage;
+use raft_store::DiskStatus;
 use serde::{Deserialize, Serialize};
 use transport::CallError;
 
 use crate::handles::Handles;
-use crate::peer::client::Messenger;
+use crate::peer::client::PeerClient;
 use crate::protocol::{
-    ConditionErrand, Errand, Message, NodeRecovery, NodeStatus, Phase, Reply, unexpected,
+    ConditionRpc, MemberRequest, MemberResponse, NodeRecovery, NodeStatus, PeerRpc, Phase,
+    unexpected_response,
 };
-use crate::status::condition::Condition;
-use crate::status::lag::CAUGHT_UP;
+use crate::status::condition::NodeCondition;
+use crate::status::lag::MAX_LAG_ENTRIES;
 
 /// The timeout when polling all members concurrently. Members that respond later are omitted.
-pub(crate) const FAN_OUT: Duration = Duration::from_millis(500);
+pub(crate) const BROADCAST_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]
-pub(crate) struct Surveyor {
+pub(crate) struct StatusPoller {
     handles: Handles,
-    messenger: Messenger,
-    condition: Condition,
+    peer_client: PeerClient,
+    condition: NodeCondition,
 }
 
 /// Why a member's status could not be fetched.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Silence {
+pub(crate) enum PollError {
     #[error(transparent)]
     NoAnswer(#[from] CallError),
     #[error(transparent)]
     NoStatus(#[from] Error),
 }
 
-pub(crate) struct Survey {
+pub(crate) struct MemberSurvey {
     pub(crate) nodes: Vec<NodeView>,
     /// One set of voters, or the two halves of a joint configuration.
     pub(crate) halves: Vec<Vec<Voter>>,
@@ -51,7 +52,7 @@ pub struct NodeView {
     pub api_address: String,
     pub peer_address: String,
     pub zone: Option<String>,
-    pub standing: Standing,
+    pub standing: MembershipState,
     pub role: MemberRole,
     /// Whether the member is currently a Raft voter.
     pub votes: bool,
@@ -67,17 +68,17 @@ pub struct NodeView {
     /// The number of committed log entries that the member is missing, if known.
     pub lag: Option<u64>,
     /// The member's disk status, if it has reported one.
-    pub storage: Option<Storage>,
+    pub storage: Option<DiskStatus>,
 }
 
-impl Surveyor {
-    pub(crate) fn new(handles: Handles, messenger: Messenger, condition: Condition) -> Self {
-        Self { handles, messenger, condition }
+impl StatusPoller {
+    pub(crate) fn new(handles: Handles, peer_client: PeerClient, condition: NodeCondition) -> Self {
+        Self { handles, peer_client, condition }
     }
 
     /// Polls every member, and returns their statuses and the voter sets used to compute fault
     /// tolerance.
-    pub(crate) async fn survey(&self) -> Result<Survey, Error> {
+    pub(crate) async fn survey(&self) -> Result<MemberSurvey, Error> {
         let mut statuses = self.statuses().await;
         let (members, active) = self
             .handles
@@ -95,10 +96,10 @@ impl Surveyor {
         };
         let nodes: Vec<NodeView> = members
             .into_iter()
-            .filter(|member| member.standing != Standing::Removed)
+            .filter(|member| member.standing != MembershipState::Removed)
             .map(|member| {
-                let asked = statuses.remove(&member.node);
-                let (seen, silence) = match asked {
+                let polled = statuses.remove(&member.node);
+                let (seen, silence) = match polled {
                     Some(Ok(status)) => (Some(status), None),
                     Some(Err(why)) => (None, Some(why.to_string())),
                     None => (None, None),
@@ -117,7 +118,7 @@ impl Surveyor {
                     storage: storage(member.node),
                     heard_at: match seen {
                         Some(_) => Some(self.handles.local.now()),
-                        None => self.messenger.last_heard(member.node),
+                        None => self.peer_client.last_heard(member.node),
                     },
                     status: seen,
                     silence,
@@ -129,20 +130,20 @@ impl Surveyor {
             Voter {
                 node: *node,
                 zone: view.and_then(|view| view.zone.clone()),
-                fit: view.is_some_and(NodeView::counts),
+                is_healthy: view.is_some_and(NodeView::is_dependable),
             }
         };
         let halves = status.voters.iter().map(|half| half.iter().map(voter).collect()).collect();
-        Ok(Survey { nodes, halves })
+        Ok(MemberSurvey { nodes, halves })
     }
 
     /// Returns each member's status, or the error from polling it.
-    pub(crate) async fn statuses(&self) -> BTreeMap<NodeId, Result<NodeStatus, Silence>> {
+    pub(crate) async fn statuses(&self) -> BTreeMap<NodeId, Result<NodeStatus, PollError>> {
         let here = (self.handles.local.node_id(), Ok(self.condition.status()));
-        let others = self.messenger.ask_others(|| Message::Status, FAN_OUT).await;
+        let others = self.peer_client.broadcast(|| MemberRequest::Status, BROADCAST_TIMEOUT).await;
         let others = others.into_iter().map(|(node, reply)| match reply {
-            Ok(Reply::Status(status)) => (node, Ok(*status)),
-            Ok(other) => (node, Err(unexpected(&other).into())),
+            Ok(MemberResponse::Status(status)) => (node, Ok(*status)),
+            Ok(other) => (node, Err(unexpected_response(&other).into())),
             Err(error) => (node, Err(error.into())),
         });
         others.chain([here]).collect()
@@ -150,8 +151,8 @@ impl Surveyor {
 
     /// Returns each member's active warnings. Members on older releases are omitted.
     pub(crate) async fn warnings(&self) -> BTreeMap<NodeId, Vec<String>> {
-        let ask = || Errand::Condition(ConditionErrand::Warnings);
-        let others = self.messenger.errand_to_others(ask, FAN_OUT).await;
+        let request = || PeerRpc::Condition(ConditionRpc::Warnings);
+        let others = self.peer_client.broadcast_rpc(request, BROADCAST_TIMEOUT).await;
         others
             .into_iter()
             .chain([(self.handles.local.node_id(), self.condition.warnings().lines())])
@@ -162,8 +163,10 @@ impl Surveyor {
     /// are omitted.
     pub(crate) async fn recoveries(&self) -> BTreeMap<NodeId, NodeRecovery> {
         let mut found = BTreeMap::from([(self.handles.local.node_id(), self.condition.recovery())]);
-        for (node, reply) in self.messenger.ask_others(|| Message::Recovery, FAN_OUT).await {
-            if let Ok(Reply::Recovery(recovery)) = reply {
+        for (node, reply) in
+            self.peer_client.broadcast(|| MemberRequest::Recovery, BROADCAST_TIMEOUT).await
+        {
+            if let Ok(MemberResponse::Recovery(recovery)) = reply {
                 found.insert(node, recovery);
             }
         }
@@ -172,11 +175,13 @@ impl Surveyor {
 
     /// Returns the index up to which each member has purged its Raft log. Members on older releases
     /// are omitted.
-    pub(crate) async fn keeps(&self) -> BTreeMap<NodeId, u64> {
+    pub(crate) async fn log_start_indexes(&self) -> BTreeMap<NodeId, u64> {
         let mut found =
-            BTreeMap::from([(self.handles.local.node_id(), self.condition.keeps_from())]);
-        for (node, reply) in self.messenger.ask_others(|| Message::Keeps, FAN_OUT).await {
-            if let Ok(Reply::Keeps { from }) = reply {
+            BTreeMap::from([(self.handles.local.node_id(), self.condition.log_start_index())]);
+        for (node, reply) in
+            self.peer_client.broadcast(|| MemberRequest::LogStart, BROADCAST_TIMEOUT).await
+        {
+            if let Ok(MemberResponse::LogStart { from }) = reply {
                 found.insert(node, from);
             }
         }
@@ -187,11 +192,11 @@ impl Surveyor {
 impl NodeView {
     /// Returns whether the member counts towards fault tolerance: it is caught up, and its HSM is
     /// healthy and holds the active KEK.
-    pub(crate) fn counts(&self) -> bool {
+    pub(crate) fn is_dependable(&self) -> bool {
         let healthy = self
             .status
             .as_ref()
             .is_some_and(|status| status.hsm_healthy && status.phase != Phase::Recovering);
-        healthy && self.acknowledged && self.lag.is_some_and(|lag| lag <= CAUGHT_UP)
+        healthy && self.acknowledged && self.lag.is_some_and(|lag| lag <= MAX_LAG_ENTRIES)
     }
 }

@@ -2,11 +2,11 @@
 
 use super::*;
 
-impl Cluster {
+impl TestCluster {
     async fn trusted(&self) -> Vec<String> {
         self.leader()
             .authorities
-            .show(&mut self.invocation(Action::ShowCa))
+            .show(&mut self.request_context(Action::ShowCa))
             .await
             .unwrap()
             .value
@@ -24,41 +24,44 @@ impl Cluster {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_is_ready_once_callers_can_verify_it() {
-    let cluster = Cluster::of_one().await;
+    let cluster = TestCluster::single_node().await;
     let node = cluster.leader();
-    let issued = |_: &Cluster| node.certificates.issued().borrow().is_some();
-    cluster.until("a certificate is issued", issued).await;
+    let issued = |_: &TestCluster| node.certificates.issued().borrow().is_some();
+    cluster.wait_until("a certificate is issued", issued).await;
     assert!(node.condition.can_serve() && !node.condition.is_ready(), "nobody sees it yet");
-    node.certificates.are_in_service();
+    node.certificates.mark_installed();
     assert!(node.condition.is_ready());
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_ca_is_trusted_before_it_issues_and_the_old_one_after() {
-    let mut cluster = Cluster::of_one().await;
+    let mut cluster = TestCluster::single_node().await;
     cluster.admit("n2").await;
-    cluster.until("both vote and hold one epoch", |cluster| cluster.at_rest(2)).await;
+    cluster.wait_until("both vote and hold one epoch", |cluster| cluster.is_steady(2)).await;
     let first = cluster.trusted().await;
     let [old] = first.as_slice() else { panic!("{first:?}") };
-    cluster.until("the first CA issued", |cluster| cluster.issued_by(old)).await;
+    cluster.wait_until("the first CA issued", |cluster| cluster.issued_by(old)).await;
 
     let soon = Span(3_000);
     cluster
         .leader()
         .authorities
-        .rotate(&mut cluster.invocation(Action::RotateCa), soon)
+        .rotate(&mut cluster.request_context(Action::RotateCa), soon)
         .await
         .unwrap();
-    let twice =
-        cluster.leader().authorities.rotate(&mut cluster.invocation(Action::RotateCa), soon).await;
+    let twice = cluster
+        .leader()
+        .authorities
+        .rotate(&mut cluster.request_context(Action::RotateCa), soon)
+        .await;
     assert!(matches!(twice, Err(Error::WrongState(_))), "{twice:?}");
     let announced = cluster.trusted().await;
     let [current, next] = announced.as_slice() else { panic!("{announced:?}") };
     assert_eq!(current, old);
     assert!(cluster.issued_by(old), "it is announced, and issues nothing");
 
-    cluster.until("the next CA issued", |cluster| cluster.issued_by(next)).await;
+    cluster.wait_until("the next CA issued", |cluster| cluster.issued_by(next)).await;
     assert_eq!(
         cluster.trusted().await,
         [next.clone(), old.clone()],
@@ -67,7 +70,7 @@ async fn another_ca_is_trusted_before_it_issues_and_the_old_one_after() {
     let view = cluster
         .leader()
         .authorities
-        .show(&mut cluster.invocation(Action::ShowCa))
+        .show(&mut cluster.request_context(Action::ShowCa))
         .await
         .unwrap()
         .value;
@@ -76,14 +79,14 @@ async fn another_ca_is_trusted_before_it_issues_and_the_old_one_after() {
     cluster
         .leader()
         .authorities
-        .drop_former(&mut cluster.invocation(Action::DropFormerCa))
+        .drop_former(&mut cluster.request_context(Action::DropFormerCa))
         .await
         .unwrap();
     assert_eq!(cluster.trusted().await, std::slice::from_ref(next));
     cluster
         .leader()
         .authorities
-        .rotate(&mut cluster.invocation(Action::RotateCa), Span(0))
+        .rotate(&mut cluster.request_context(Action::RotateCa), Span(0))
         .await
         .unwrap();
     cluster.stop().await;
@@ -92,7 +95,7 @@ async fn another_ca_is_trusted_before_it_issues_and_the_old_one_after() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_gets_no_certificate_for_the_names_of_others() {
     use rcgen::PublicKeyData;
-    let cluster = Cluster::of_three().await;
+    let cluster = TestCluster::three_nodes().await;
     let [leader, member, other] = cluster.leader_first();
     let (own, others) = (format!("n{member}.test"), format!("n{other}.test"));
     let asked = [others.clone(), format!("N{other}"), "kms.test".into(), "bank.test".into()];
@@ -108,7 +111,11 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
 
     let mut patch = ClusterSettingsPatch::default();
     patch.safeguards.certificate_names = Some(["kms.test".into()].into());
-    leader.settings.patch(&mut cluster.invocation(Action::UpdateSettings), patch).await.unwrap();
+    leader
+        .settings
+        .patch(&mut cluster.request_context(Action::UpdateSettings), patch)
+        .await
+        .unwrap();
     assert_eq!(given().await, [own.as_str(), "kms.test"]);
 
     // The member claims another member's host. Stop its background tasks first, so that they do not
@@ -121,7 +128,7 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
         peer_address,
         zone: None,
     };
-    leader.handles.system.commit(moved, Instant::now() + PATIENCE).await.unwrap();
+    leader.handles.system.commit(moved, Instant::now() + TEST_TIMEOUT).await.unwrap();
     assert_eq!(given().await, ["kms.test"]);
     cluster.stop().await;
 }

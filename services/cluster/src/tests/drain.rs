@@ -3,12 +3,12 @@
 use super::*;
 
 /// Returns the reason why a drain is blocked.
-fn why(told: Result<(), Waits>) -> String {
+fn blocked_reason(told: Result<(), DrainBlockers>) -> String {
     told.unwrap_err().why.expect("it says why")
 }
 
-impl Cluster {
-    fn node(&self, node: u64) -> &Node {
+impl TestCluster {
+    fn node(&self, node: u64) -> &TestNode {
         &self.nodes[&node]
     }
 
@@ -19,7 +19,7 @@ impl Cluster {
     }
 
     /// Stops a node without draining it or transferring leadership.
-    async fn vanish(&mut self, node: u64) {
+    async fn stop_abruptly(&mut self, node: u64) {
         self.nodes.remove(&node).expect("it runs").stop().await;
     }
 }
@@ -28,27 +28,31 @@ impl Cluster {
 /// must campaign anyway.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
-    let mut cluster = Cluster::of_three().await;
+    let mut cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
     let left = cluster.followers();
     for node in left {
-        cluster.pull(NodeId(node));
+        cluster.unplug_hsm(NodeId(node));
     }
     cluster
-        .until("both slots are sick", |cluster| {
+        .wait_until("both slots are sick", |cluster| {
             left.iter().all(|node| !cluster.health(*node).hsm_healthy)
         })
         .await;
-    cluster.vanish(cluster.leader().node_id().0).await;
+    cluster.stop_abruptly(cluster.leader().node_id().0).await;
     cluster
-        .until("a caretaker leads", |cluster| {
+        .wait_until("a caretaker leads", |cluster| {
             left.iter().any(|node| cluster.health(*node).role == Role::Caretaker)
-                && cluster.nodes.values().any(Node::is_leader)
+                && cluster.nodes.values().any(TestNode::is_leader)
         })
         .await;
     cluster
         .keys()
-        .step_key(&mut cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
+        .transition_key(
+            &mut cluster.key_context(Action::DisableKey, "k"),
+            &named("k"),
+            model::LifecycleStep::Disable,
+        )
         .await
         .unwrap();
     cluster.stop().await;
@@ -58,34 +62,40 @@ async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
 /// HSM fails.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn followers_hold_a_connection_before_they_need_it() {
-    let mut cluster = Cluster::of_three().await;
+    let mut cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
     let left = cluster.followers();
     let pairs = [(left[0], left[1]), (left[1], left[0])];
     let forgotten = Instant::now();
     for (one, other) in pairs {
-        cluster.node(one).peers.forget(other);
+        cluster.node(one).peers.disconnect(other);
     }
     cluster
-        .until("they called each other again", |cluster| {
+        .wait_until("they called each other again", |cluster| {
             pairs.iter().all(|(one, other)| {
-                cluster.node(*one).peers.last_heard(*other).is_some_and(|at| at > forgotten)
+                cluster.node(*one).peers.last_seen(*other).is_some_and(|at| at > forgotten)
             })
         })
         .await;
     for node in left {
-        cluster.pull(NodeId(node));
+        cluster.unplug_hsm(NodeId(node));
     }
     cluster
-        .until("both slots are sick", |cluster| {
+        .wait_until("both slots are sick", |cluster| {
             left.iter().all(|node| !cluster.health(*node).hsm_healthy)
         })
         .await;
-    cluster.vanish(cluster.leader().node_id().0).await;
-    cluster.until("a caretaker leads", |cluster| cluster.nodes.values().any(Node::is_leader)).await;
+    cluster.stop_abruptly(cluster.leader().node_id().0).await;
+    cluster
+        .wait_until("a caretaker leads", |cluster| cluster.nodes.values().any(TestNode::is_leader))
+        .await;
     cluster
         .keys()
-        .step_key(&mut cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
+        .transition_key(
+            &mut cluster.key_context(Action::DisableKey, "k"),
+            &named("k"),
+            model::LifecycleStep::Disable,
+        )
         .await
         .unwrap();
     cluster.stop().await;
@@ -94,21 +104,29 @@ async fn followers_hold_a_connection_before_they_need_it() {
 /// Disabling a key must work when a majority takes part in Raft but does not answer clock queries.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revocation_does_not_wait_for_clocks() {
-    let cluster = Cluster::of_three().await;
+    let cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
     for node in cluster.nodes.values() {
-        node.is_deaf.store(true, Ordering::Relaxed);
+        node.is_raft_only.store(true, Ordering::Relaxed);
         // Advance the clocks as if there had been no leader for two minutes.
         node.clock.0.store(120_000, Ordering::Relaxed);
     }
     cluster
         .keys()
-        .step_key(&mut cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
+        .transition_key(
+            &mut cluster.key_context(Action::DisableKey, "k"),
+            &named("k"),
+            model::LifecycleStep::Disable,
+        )
         .await
         .unwrap();
     cluster
         .keys()
-        .step_key(&mut cluster.on_key(Action::EnableKey, "k"), &named("k"), model::Step::Enable)
+        .transition_key(
+            &mut cluster.key_context(Action::EnableKey, "k"),
+            &named("k"),
+            model::LifecycleStep::Enable,
+        )
         .await
         .unwrap();
     cluster.stop().await;
@@ -116,7 +134,7 @@ async fn a_revocation_does_not_wait_for_clocks() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
-    let cluster = Cluster::of_three().await;
+    let cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
     let wrong = cluster.leader().node_id();
     let others = cluster.followers().map(NodeId);
@@ -124,17 +142,22 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
         cluster
             .leader()
             .members
-            .cordon(&mut cluster.invocation(Action::CordonNode), node)
+            .cordon(&mut cluster.request_context(Action::CordonNode), node)
             .await
             .unwrap();
     }
-    let are_unfit =
-        |cluster: &Cluster| others.iter().all(|node| !cluster.node(node.0).condition.is_fit());
-    cluster.until("nobody can take it over", are_unfit).await;
+    let are_unfit = |cluster: &TestCluster| {
+        others.iter().all(|node| !cluster.node(node.0).condition.is_fit_to_lead())
+    };
+    cluster.wait_until("nobody can take it over", are_unfit).await;
     cluster.nodes[&wrong.0].clock.0.store(300_000, Ordering::Relaxed);
     cluster
         .keys()
-        .step_key(&mut cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
+        .transition_key(
+            &mut cluster.key_context(Action::DisableKey, "k"),
+            &named("k"),
+            model::LifecycleStep::Disable,
+        )
         .await
         .unwrap();
     assert_eq!(cluster.leader().node_id(), wrong);
@@ -146,74 +169,78 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     cluster
         .leader()
         .members
-        .uncordon(&mut cluster.invocation(Action::UncordonNode), others[0])
+        .uncordon(&mut cluster.request_context(Action::UncordonNode), others[0])
         .await
         .unwrap();
     cluster
-        .until("a node whose clock is right leads", |cluster| {
+        .wait_until("a node whose clock is right leads", |cluster| {
             cluster.nodes.values().any(|node| node.is_leader() && node.node_id() != wrong)
         })
         .await;
     cluster
         .keys()
-        .step_key(&mut cluster.on_key(Action::EnableKey, "k"), &named("k"), model::Step::Enable)
+        .transition_key(
+            &mut cluster.key_context(Action::EnableKey, "k"),
+            &named("k"),
+            model::LifecycleStep::Enable,
+        )
         .await
         .unwrap();
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_two_that_are_told_to_end_at_once_one_goes() {
-    let cluster = Cluster::of_three().await;
+async fn only_one_of_two_concurrent_drains_is_granted() {
+    let cluster = TestCluster::three_nodes().await;
     let [a, b] = cluster.followers();
     let (one, other) =
-        tokio::join!(cluster.node(a).leaving.leave(), cluster.node(b).leaving.leave());
+        tokio::join!(cluster.node(a).drain.request_drain(), cluster.node(b).drain.request_drain());
     assert!(one.is_ok() != other.is_ok(), "{one:?}, {other:?}");
     let gone = if one.is_ok() { a } else { b };
-    let why = why(one.and(other));
+    let why = blocked_reason(one.and(other));
     assert!(why.contains(&format!("n{gone} was allowed to stop")), "{why}");
     assert!(!cluster.node(gone).condition.is_ready() && cluster.node(gone).condition.can_serve());
-    assert_eq!(cluster.node(gone).leaving.leave().await, Ok(()), "it may be told again");
+    assert_eq!(cluster.node(gone).drain.request_drain().await, Ok(()), "it may be told again");
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_was_let_go_is_known_to_the_next_leader() {
-    let cluster = Cluster::of_three().await;
+async fn drain_grant_survives_a_leader_change() {
+    let cluster = TestCluster::three_nodes().await;
     let ([gone, last], first) = (cluster.followers(), cluster.leader().node_id().0);
-    assert_eq!(cluster.node(gone).leaving.leave().await, Ok(()));
+    assert_eq!(cluster.node(gone).drain.request_drain().await, Ok(()));
     // The leader hands over before it requests its own drain, so the decision falls to a new leader
     // that did not grant the first drain.
-    let why = why(cluster.node(first).leaving.leave().await);
+    let why = blocked_reason(cluster.node(first).drain.request_drain().await);
     assert!(why.contains(&format!("n{gone} was allowed to stop")), "{why}");
     assert!(cluster.node(last).is_leader());
     let shown = cluster
         .node(last)
         .overview
-        .show(&mut cluster.invocation(Action::ShowCluster))
+        .show(&mut cluster.request_context(Action::ShowCluster))
         .await
         .unwrap()
         .value
         .leaving;
-    assert_eq!(shown[&NodeId(gone)], Waits::default());
-    assert_eq!(shown[&NodeId(first)], Waits { nodes: vec![NodeId(gone)], why: Some(why) });
+    assert_eq!(shown[&NodeId(gone)], DrainBlockers::default());
+    assert_eq!(shown[&NodeId(first)], DrainBlockers { nodes: vec![NodeId(gone)], why: Some(why) });
     assert_eq!(shown.len(), 2, "{shown:?}");
 
-    assert_eq!(cluster.node(last).leaving.leave().await, Ok(()), "now all are told to end");
-    assert_eq!(cluster.node(first).leaving.leave().await, Ok(()));
+    assert_eq!(cluster.node(last).drain.request_drain().await, Ok(()), "now all are told to end");
+    assert_eq!(cluster.node(first).drain.request_drain().await, Ok(()));
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_is_told_to_end_waits_for_who_is_down() {
-    let mut cluster = Cluster::of_three().await;
+async fn draining_leader_waits_for_a_member_that_is_down() {
+    let mut cluster = TestCluster::three_nodes().await;
     let [down, other] = cluster.followers();
     let told = cluster.leader().node_id().0;
-    cluster.vanish(down).await;
-    let why = why(cluster.node(told).leaving.leave().await);
+    cluster.stop_abruptly(down).await;
+    let why = blocked_reason(cluster.node(told).drain.request_drain().await);
     assert!(why.contains(&format!("delete the pod of n{down}")), "{why}");
-    cluster.until("the other leads", |cluster| cluster.node(other).is_leader()).await;
+    cluster.wait_until("the other leads", |cluster| cluster.node(other).is_leader()).await;
     cluster.create_key("k").await;
-    assert!(cluster.node(told).leaving.leave().await.is_err(), "whoever leads");
+    assert!(cluster.node(told).drain.request_drain().await.is_err(), "whoever leads");
     cluster.stop().await;
 }

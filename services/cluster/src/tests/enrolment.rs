@@ -6,13 +6,13 @@ use trust::GrantStatement;
 
 use super::*;
 use crate::membership::joining::challenge;
-use crate::protocol::{Apply, Ask, JoinAnswer, JoinRequest, Message, Proof};
+use crate::protocol::{Apply, Ask, ChallengeResponse, JoinRequest, JoinResponse, MemberRequest};
 
-impl Cluster {
+impl TestCluster {
     /// Returns whether every node is a voter and holds the active KEK, and no key is wrapped under
     /// an older KEK.
-    fn whole(&self) -> bool {
-        self.nodes.values().any(Node::is_leader)
+    fn is_fully_replicated(&self) -> bool {
+        self.nodes.values().any(TestNode::is_leader)
             && self.nodes.values().all(|node| {
                 let status = node.replica().status();
                 let voters: BTreeSet<u64> =
@@ -23,7 +23,8 @@ impl Cluster {
                     let active = epochs.find(|epoch| epoch.epoch == cluster.active_epoch)?;
                     let held = voters.iter().all(|v| active.acknowledged.contains(&NodeId(*v)));
                     let others = epochs.filter(|epoch| epoch.state == EpochState::Draining);
-                    let moved = others.map(|epoch| view::count_under(view, epoch.epoch).unwrap());
+                    let moved =
+                        others.map(|epoch| view::count_under_epoch(view, epoch.epoch).unwrap());
                     Some(held && moved.sum::<u64>() == 0)
                 });
                 status.voters.len() == 1
@@ -35,31 +36,37 @@ impl Cluster {
     async fn lose(&mut self, node: u64) {
         let lost = self.nodes.remove(&node).unwrap();
         lost.stop().await;
-        self.until("another leads", |cluster| cluster.nodes.values().any(Node::is_leader)).await;
+        self.wait_until("another leads", |cluster| cluster.nodes.values().any(TestNode::is_leader))
+            .await;
     }
 
-    fn standing(&self, node: u64) -> Option<Standing> {
+    fn standing(&self, node: u64) -> Option<MembershipState> {
         let member = self.leader().replica().read(|view| view::member(view, NodeId(node)));
         member.unwrap().map(|member| member.standing)
     }
 
     /// Attempts to join with a token, without any operator approval.
-    async fn ask(&self, name: &str, token: &str, replace: bool) -> Result<Admitted, JoinError> {
+    async fn try_join(
+        &self,
+        name: &str,
+        token: &str,
+        replace: bool,
+    ) -> Result<AdmittedNode, JoinError> {
         let slot = open_slot(self.dir.path(), name);
-        let joined = self.ask_with(&slot, name, token, replace).await;
+        let joined = self.try_join_with(&slot, name, token, replace).await;
         slot.close().await;
         joined
     }
 
-    async fn ask_with(
+    async fn try_join_with(
         &self,
         slot: &Slot,
         name: &str,
         token: &str,
         replace: bool,
-    ) -> Result<Admitted, JoinError> {
+    ) -> Result<AdmittedNode, JoinError> {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let me = Newcomer { replace, ..newcomer(name, &listener) };
+        let me = JoiningNode { replace, ..joining_node(name, &listener) };
         let deadline = Instant::now() + Duration::from_secs(5);
         join(slot, token, &self.addresses(), &me, deadline, |_| {}).await
     }
@@ -78,7 +85,7 @@ impl Cluster {
         let (token, text) = self
             .leader()
             .join_tokens
-            .create(&mut self.invocation(Action::CreateJoinToken), new)
+            .create(&mut self.request_context(Action::CreateJoinToken), new)
             .await
             .unwrap()
             .value;
@@ -96,7 +103,7 @@ impl Cluster {
             expires_at: token.expires_at,
         };
         let bytes = statement.to_bytes();
-        let (leader, mut invocation) = (self.leader(), self.invocation(Action::GrantJoins));
+        let (leader, mut invocation) = (self.leader(), self.request_context(Action::GrantJoins));
         let stranger = OperatorKey::generate().unwrap().sign(GRANT, &bytes);
         let refused =
             leader.join_tokens.grant(&mut invocation, token.id, bytes.clone(), &stranger).await;
@@ -104,7 +111,7 @@ impl Cluster {
         let signature = self.operator.sign(GRANT, &bytes);
         leader
             .join_tokens
-            .grant(&mut self.invocation(Action::GrantJoins), token.id, bytes, &signature)
+            .grant(&mut self.request_context(Action::GrantJoins), token.id, bytes, &signature)
             .await
             .unwrap();
         (token.id, format!("{}.{}", text.as_str(), hex::encode(seed)))
@@ -113,14 +120,14 @@ impl Cluster {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_volume_joins_as_a_new_node_and_retires_the_old_one() {
-    let mut cluster = Cluster::of_three().await;
+    let mut cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
     let ciphertext = cluster.encrypt("k").await;
 
     // A member cannot be replaced while it is still running, even by a node with the same HSM.
     let token = cluster.join_token().await;
     let slot = cluster.nodes[&3].slot.clone();
-    let refused = cluster.ask_with(&slot, "n3", &token, false).await.unwrap_err();
+    let refused = cluster.try_join_with(&slot, "n3", &token, false).await.unwrap_err();
     assert!(refused.to_string().contains("node 3 is still running"), "{refused}");
     drop(slot);
 
@@ -129,16 +136,16 @@ async fn a_lost_volume_joins_as_a_new_node_and_retires_the_old_one() {
         std::fs::remove_dir_all(cluster.dir.path().join("n3")).unwrap();
         let node = cluster.admit("n3").await;
         assert_eq!(node, NodeId(lost + 1));
-        assert_eq!(cluster.standing(lost), Some(Standing::Removed));
-        cluster.until("three vote again", Cluster::whole).await;
+        assert_eq!(cluster.standing(lost), Some(MembershipState::Removed));
+        cluster.wait_until("three vote again", TestCluster::is_fully_replicated).await;
         cluster.decrypts("k", &ciphertext).await.unwrap();
     }
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_slot_takes_the_place_of_a_lost_one_when_told_to() {
-    let mut cluster = Cluster::of_three().await;
+async fn new_hsm_replaces_a_lost_one_only_with_the_replace_flag() {
+    let mut cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
     let ciphertext = cluster.encrypt("k").await;
     cluster.lose(2).await;
@@ -146,22 +153,23 @@ async fn a_new_slot_takes_the_place_of_a_lost_one_when_told_to() {
     std::fs::remove_file(cluster.dir.path().join("n2.token")).unwrap();
 
     let token = cluster.join_token().await;
-    let refused = cluster.ask("n2", &token, false).await.unwrap_err();
+    let refused = cluster.try_join("n2", &token, false).await.unwrap_err();
     assert!(refused.to_string().contains("`--replace`"), "{refused}");
-    assert_eq!(cluster.standing(2), Some(Standing::Admitted), "a refusal changes nothing");
+    assert_eq!(cluster.standing(2), Some(MembershipState::Admitted), "a refusal changes nothing");
 
     let node = cluster.admit_as("n2", true).await;
-    assert_eq!((node, cluster.standing(2)), (NodeId(4), Some(Standing::Removed)));
-    cluster.until("three vote again", Cluster::whole).await;
+    assert_eq!((node, cluster.standing(2)), (NodeId(4), Some(MembershipState::Removed)));
+    cluster.wait_until("three vote again", TestCluster::is_fully_replicated).await;
     cluster
         .leader()
         .leadership
-        .transfer(&mut cluster.invocation(Action::TransferLeader), Some(node))
+        .transfer(&mut cluster.request_context(Action::TransferLeader), Some(node))
         .await
         .unwrap();
     cluster
-        .until("the newcomer leads", |cluster| {
-            cluster.nodes.values().any(Node::is_leader) && cluster.leader().node_id() == NodeId(4)
+        .wait_until("the newcomer leads", |cluster| {
+            cluster.nodes.values().any(TestNode::is_leader)
+                && cluster.leader().node_id() == NodeId(4)
         })
         .await;
     cluster.decrypts("k", &ciphertext).await.unwrap();
@@ -169,9 +177,9 @@ async fn a_new_slot_takes_the_place_of_a_lost_one_when_told_to() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_does_not_answer_the_challenge_is_shown_to_nobody() {
-    let cluster = Cluster::of_one().await;
-    cluster.until("the first can serve", |cluster| cluster.at_rest(1)).await;
+async fn join_is_not_listed_until_the_challenge_is_answered() {
+    let cluster = TestCluster::single_node().await;
+    cluster.wait_until("the first can serve", |cluster| cluster.is_steady(1)).await;
     let (mine, other) = (open_slot(cluster.dir.path(), "n2"), open_slot(cluster.dir.path(), "n9"));
     let keys = mine.node_keys("n2").await.unwrap();
     other.node_keys("n2").await.unwrap();
@@ -189,20 +197,21 @@ async fn whoever_does_not_answer_the_challenge_is_shown_to_nobody() {
         replace: false,
     };
     let leader = cluster.leader();
-    let tell = async |request: &JoinRequest| -> JoinAnswer {
-        let from = Caller::Stranger { spki: keys.identity_spki.clone() };
-        let answer = leader.answering.join(from, &trust::encode(request)).await.unwrap();
+    let send = async |request: &JoinRequest| -> JoinResponse {
+        let from = PeerCaller::NonMember { spki: keys.identity_spki.clone() };
+        let answer = leader.peer_handler.handle_join(from, &trust::encode(request)).await.unwrap();
         trust::decode(&answer).unwrap()
     };
     let challenged = async || {
-        let answer = tell(&JoinRequest::Apply(Box::new(apply()))).await;
-        let JoinAnswer::Challenge(challenge) = answer else { panic!("{answer:?}") };
+        let answer = send(&JoinRequest::Apply(Box::new(apply()))).await;
+        let JoinResponse::Challenge(challenge) = answer else { panic!("{answer:?}") };
         challenge
     };
     let prove = async |challenge: [u8; 16], sealed: Vec<u8>| {
-        tell(&JoinRequest::Prove(Box::new(Proof { apply: apply(), challenge, sealed }))).await
+        send(&JoinRequest::Prove(Box::new(ChallengeResponse { apply: apply(), challenge, sealed })))
+            .await
     };
-    let asker = challenge::Asker {
+    let asker = challenge::JoinerIdentity {
         lineage: leader.handles.local.lineage(),
         name: &name,
         enrolment: &keys.enrolment_spki,
@@ -214,36 +223,36 @@ async fn whoever_does_not_answer_the_challenge_is_shown_to_nobody() {
     let unanswered = prove(first.id, vec![7; 60]).await;
     assert!(format!("{unanswered:?}").contains("does not unwrap"), "{unanswered:?}");
     let second = challenged().await;
-    let another = challenge::Asker { name: "n3", ..asker };
+    let another = challenge::JoinerIdentity { name: "n3", ..asker };
     let misled = challenge::answer(&mine, &second, &another).await.unwrap();
     let misled = prove(second.id, misled).await;
     assert!(format!("{misled:?}").contains("does not unwrap"), "said of another: {misled:?}");
     let third = challenged().await;
-    let asker = challenge::Asker { name: &name, ..another };
+    let asker = challenge::JoinerIdentity { name: &name, ..another };
     let sealed = challenge::answer(&mine, &third, &asker).await.unwrap();
     let late = prove(second.id, sealed.clone()).await;
-    assert!(matches!(late, JoinAnswer::Unavailable(_)), "a challenge is tried once: {late:?}");
+    assert!(matches!(late, JoinResponse::Unavailable(_)), "a challenge is tried once: {late:?}");
     assert!(
         leader
             .approvals
-            .list(&mut cluster.invocation(Action::ListJoins))
+            .list(&mut cluster.request_context(Action::ListJoins))
             .await
             .unwrap()
             .value
             .is_empty()
     );
-    let plain = tell(&JoinRequest::Ask(Box::new(apply().ask))).await;
+    let plain = send(&JoinRequest::Ask(Box::new(apply().ask))).await;
     assert!(format!("{plain:?}").contains("must answer the HSM challenge"), "{plain:?}");
 
     let proved = prove(third.id, sealed).await;
-    assert!(matches!(proved, JoinAnswer::Pending { .. }), "{proved:?}");
+    assert!(matches!(proved, JoinResponse::Pending { .. }), "{proved:?}");
     let joins =
-        leader.approvals.list(&mut cluster.invocation(Action::ListJoins)).await.unwrap().value;
+        leader.approvals.list(&mut cluster.request_context(Action::ListJoins)).await.unwrap().value;
     let enrolment = joins[0].1.as_ref().unwrap();
     assert_eq!((joins.len(), enrolment.proved_to), (1, NodeId(1)));
     for id in [first.id, second.id, third.id] {
         for slot in [&mine, &leader.slot] {
-            assert!(!slot.holds(hsm::KekId(id)).await.unwrap(), "nothing of it stays in a slot");
+            assert!(!slot.has_kek(hsm::KekId(id)).await.unwrap(), "nothing of it stays in a slot");
         }
     }
     mine.close().await;
@@ -253,16 +262,16 @@ async fn whoever_does_not_answer_the_challenge_is_shown_to_nobody() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_granted_token_admits_within_its_bounds() {
-    let cluster = Cluster::of_one().await;
-    cluster.until("the first can serve", |cluster| cluster.at_rest(1)).await;
+    let cluster = TestCluster::single_node().await;
+    cluster.wait_until("the first can serve", |cluster| cluster.is_steady(1)).await;
     let (id, token) = cluster.granted_token("kms-*", 2).await;
-    let refused = |outcome: Result<Admitted, JoinError>, why: &str| {
+    let refused = |outcome: Result<AdmittedNode, JoinError>, why: &str| {
         let said = outcome.unwrap_err().to_string();
         assert!(said.contains(why), "{said}");
     };
     let not_for_it = "unknown, expired, used up or not for this node";
-    refused(cluster.ask("n2", &token, false).await, not_for_it);
-    let admitted = cluster.ask("kms-0", &token, false).await.unwrap();
+    refused(cluster.try_join("n2", &token, false).await, not_for_it);
+    let admitted = cluster.try_join("kms-0", &token, false).await.unwrap();
     assert_eq!(admitted.node, NodeId(2));
     let own = admitted.members.iter().find(|member| member.node == admitted.node).unwrap();
     assert!(own.verified(&admitted.pinned).is_ok(), "every node can verify it alone");
@@ -271,11 +280,11 @@ async fn a_granted_token_admits_within_its_bounds() {
     // Without the grant's private key, the token needs operator approval. With the wrong key, it is
     // rejected.
     let shown = token.rsplit_once('.').unwrap().0;
-    refused(cluster.ask("kms-1", shown, false).await, "awaits an operator's signature");
+    refused(cluster.try_join("kms-1", shown, false).await, "awaits an operator's signature");
     let forged = format!("{shown}.{}", hex::encode([9; 32]));
-    refused(cluster.ask("kms-1", &forged, false).await, "the grant's key did not sign");
-    assert_eq!(cluster.ask("kms-1", &token, false).await.unwrap().node, NodeId(3));
-    refused(cluster.ask("kms-2", &token, false).await, not_for_it);
+    refused(cluster.try_join("kms-1", &forged, false).await, "the grant's key did not sign");
+    assert_eq!(cluster.try_join("kms-1", &token, false).await.unwrap().node, NodeId(3));
+    refused(cluster.try_join("kms-2", &token, false).await, not_for_it);
 
     // A grant's key can sign only member statements. It cannot stand in for an operator signature.
     let statement = GrantStatement {
@@ -294,13 +303,22 @@ async fn a_granted_token_admits_within_its_bounds() {
     let leader = cluster.leader();
     let granted = leader
         .join_tokens
-        .grant(&mut cluster.invocation(Action::GrantJoins), id, statement.to_bytes(), &signature)
+        .grant(
+            &mut cluster.request_context(Action::GrantJoins),
+            id,
+            statement.to_bytes(),
+            &signature,
+        )
         .await;
     assert_eq!(granted.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
 
     let (id, token) = cluster.granted_token("kms-*", 2).await;
-    leader.join_tokens.revoke(&mut cluster.invocation(Action::RevokeJoinToken), id).await.unwrap();
-    refused(cluster.ask("kms-2", &token, false).await, not_for_it);
+    leader
+        .join_tokens
+        .revoke(&mut cluster.request_context(Action::RevokeJoinToken), id)
+        .await
+        .unwrap();
+    refused(cluster.try_join("kms-2", &token, false).await, not_for_it);
     cluster.stop().await;
 }
 
@@ -308,36 +326,41 @@ async fn a_granted_token_admits_within_its_bounds() {
 /// connections.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_member_is_refused_by_every_other_at_once() {
-    let cluster = Cluster::of_three().await;
-    let follows = |(_, node): &(&u64, &Node)| !node.is_leader();
+    let cluster = TestCluster::three_nodes().await;
+    let follows = |(_, node): &(&u64, &TestNode)| !node.is_leader();
     let (gone, removed) = cluster.nodes.iter().find(follows).unwrap();
     let others: Vec<_> = cluster.nodes.keys().copied().filter(|node| node != gone).collect();
     let ask = async |other: u64| {
-        let asked = Message::Status;
-        removed.messenger().call(NodeId(other), &asked, Duration::from_secs(1)).await
+        let asked = MemberRequest::Status;
+        removed.peer_client().call(NodeId(other), &asked, Duration::from_secs(1)).await
     };
     for other in &others {
         assert!(ask(*other).await.is_ok(), "a member is answered");
     }
-    cluster.until("it has a delegate", |_| removed.roster.delegates().signed().is_some()).await;
+    cluster
+        .wait_until("it has a delegate", |_| removed.roster.delegates().signed().is_some())
+        .await;
     let delegate = removed.roster.delegates().signed().unwrap();
     let whose = |other: &u64| {
         transport::Roster::node(&*cluster.nodes[other].roster, &delegate.delegation.key)
     };
     for other in &others {
-        cluster.nodes[other].roster.believe(&delegate, removed.handles.local.now()).unwrap();
+        cluster.nodes[other]
+            .roster
+            .accept_delegation(&delegate, removed.handles.local.now())
+            .unwrap();
         assert_eq!(whose(other), Some(*gone));
     }
     let member = removed.replica().read(|view| view::member(view, NodeId(*gone))).unwrap().unwrap();
     let done = cluster
         .leader()
         .members
-        .remove(&mut cluster.invocation(Action::RemoveNode), NodeId(*gone), true)
+        .remove(&mut cluster.request_context(Action::RemoveNode), NodeId(*gone), true)
         .await
         .unwrap();
     for other in &others {
         let replica = cluster.nodes[other].replica();
-        replica.applied(done.index, Instant::now() + PATIENCE).await.unwrap();
+        replica.wait_applied(done.index, Instant::now() + TEST_TIMEOUT).await.unwrap();
         assert!(ask(*other).await.is_err(), "node {other} answers a removed one");
         let asked = cluster.nodes[other].roster.peer(NodeId(*gone));
         assert_eq!(asked, None);

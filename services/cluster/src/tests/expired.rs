@@ -1,16 +1,16 @@
 //! Tests the cleanup of expired tokens.
 
-use model::{Broken, CreateToken, view};
+use model::{CreateToken, StateReadError, view};
 use model_types::TokenId;
 
 use super::*;
-use crate::token_cleanup::Expired;
+use crate::token_cleanup::TokenSweeper;
 
 const DAY: u64 = 24 * 60 * 60 * 1000;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_leave_the_state_a_week_after_they_expired() {
-    let cluster = Cluster::of_one().await;
+    let cluster = TestCluster::single_node().await;
     let node = cluster.leader();
     let make = async |number: u8| {
         let (id, digest) = (TokenId([number; 16]), [number; 32]);
@@ -24,21 +24,21 @@ async fn tokens_leave_the_state_a_week_after_they_expired() {
     };
     cluster.join_token().await;
     make(0).await;
-    let caller = || Invocation {
+    let caller = || RequestContext {
         credential: Credential::Bearer { digest: [0; 32] },
-        ..cluster.invocation(Action::ShowSettings)
+        ..cluster.request_context(Action::ShowSettings)
     };
     assert!(node.handles.requests.recognizes(&caller().credential));
     for (day, are_there) in [(6, true), (8, false)] {
         node.clock.0.store(day * DAY, Ordering::Relaxed);
         // Commit a change to advance the replicated clock.
         make(day.try_into().unwrap()).await;
-        Expired::new(node.handles.clone()).sweep().await.unwrap();
+        TokenSweeper::new(node.handles.clone()).sweep().await.unwrap();
         assert_eq!(node.settings.show(&mut caller()).await.err(), Some(Error::Unauthenticated));
         assert!(!node.handles.requests.recognizes(&caller().credential));
         let left = node.replica().read(|view| {
             let token = view::token(view, TokenId([0; 16]))?;
-            Ok::<_, Broken>((token.is_some(), !view::join_tokens(view)?.is_empty()))
+            Ok::<_, StateReadError>((token.is_some(), !view::join_tokens(view)?.is_empty()))
         });
         assert_eq!(left.unwrap(), (are_there, are_there), "after {day} days");
     }

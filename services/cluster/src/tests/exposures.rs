@@ -7,7 +7,7 @@ use pipeline::Page;
 use super::*;
 use crate::ClusterSettingsPatch;
 
-fn active(service: &Node) -> Epoch {
+fn active(service: &TestNode) -> Epoch {
     service.replica().read(|view| view::cluster(view).unwrap().unwrap().active_epoch)
 }
 
@@ -16,8 +16,8 @@ fn page(size: usize, after: Option<String>) -> Page {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_lost_slot_could_open_is_rotated_and_told() {
-    let cluster = Cluster::of_three().await;
+async fn keys_exposed_by_a_lost_hsm_are_rotated_and_listed() {
+    let cluster = TestCluster::three_nodes().await;
     for number in 0..70 {
         cluster.create_key(&format!("k{number}")).await;
     }
@@ -29,16 +29,16 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     let removed = cluster
         .leader()
         .members
-        .evict_lost(&mut cluster.invocation(Action::RemoveNode), lost, false)
+        .evict_lost(&mut cluster.request_context(Action::RemoveNode), lost, false)
         .await
         .unwrap();
-    assert_eq!(removed.value.standing, Standing::Removed);
+    assert_eq!(removed.value.standing, MembershipState::Removed);
     cluster
-        .until("every key has a version that the slot can not open", |cluster| {
+        .wait_until("every key has a version that the slot can not open", |cluster| {
             cluster.leader().replica().read(|view| {
                 let exposure = view::exposures(view).unwrap().pop().unwrap();
                 exposure.rotation.finished_at.is_some()
-                    && view::count_under(view, before).unwrap() == 0
+                    && view::count_under_epoch(view, before).unwrap() == 0
             })
         })
         .await;
@@ -47,7 +47,7 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     let status = cluster
         .leader()
         .overview
-        .show(&mut cluster.invocation(Action::ShowCluster))
+        .show(&mut cluster.request_context(Action::ShowCluster))
         .await
         .unwrap()
         .value;
@@ -60,7 +60,7 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     let rotation = &exposure.exposure.rotation;
     assert_eq!((rotation.keys, rotation.passed), (72, 72));
 
-    let mut invocation = cluster.invocation(Action::ListExposedVersions);
+    let mut invocation = cluster.request_context(Action::ListExposedVersions);
     let (mut listed, mut after) = (BTreeSet::new(), None);
     loop {
         let found = cluster
@@ -78,10 +78,10 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     }
     assert_eq!(listed.len(), 72);
     assert!(listed.contains(&("k0".into(), 1)) && !listed.contains(&("k0".into(), 2)));
-    let mut invocation = cluster.on_key(Action::ListVersions, "k0");
+    let mut invocation = cluster.key_context(Action::ListVersions, "k0");
     let versions = cluster
         .keys()
-        .versions(&mut invocation, &named("k0"), &page(10, None))
+        .list_versions(&mut invocation, &named("k0"), &page(10, None))
         .await
         .unwrap()
         .value
@@ -94,31 +94,31 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
 /// An HSM can be reported lost after its node was removed normally.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_slot_of_a_node_that_left_is_lost_later() {
-    let cluster = Cluster::of_three().await;
+    let cluster = TestCluster::three_nodes().await;
     cluster.create_key("k").await;
     let gone = NodeId(if cluster.leader().node_id() == NodeId(3) { 2 } else { 3 });
     cluster
         .leader()
         .members
-        .remove(&mut cluster.invocation(Action::RemoveNode), gone, true)
+        .remove(&mut cluster.request_context(Action::RemoveNode), gone, true)
         .await
         .unwrap();
-    cluster.until("two are left", |cluster| rests(cluster, gone)).await;
+    cluster.wait_until("two are left", |cluster| is_removed_from_voters(cluster, gone)).await;
     let before = active(cluster.leader());
     cluster
         .leader()
         .members
-        .evict_lost(&mut cluster.invocation(Action::RemoveNode), gone, false)
+        .evict_lost(&mut cluster.request_context(Action::RemoveNode), gone, false)
         .await
         .unwrap();
     cluster
         .leader()
         .members
-        .evict_lost(&mut cluster.invocation(Action::RemoveNode), gone, false)
+        .evict_lost(&mut cluster.request_context(Action::RemoveNode), gone, false)
         .await
         .unwrap();
     cluster
-        .until("the KEK and the key are new", |cluster| {
+        .wait_until("the KEK and the key are new", |cluster| {
             active(cluster.leader()) > before
                 && cluster.leader().replica().read(|view| {
                     let key = view::key(view, &Namespace::default(), "k").unwrap().unwrap();
@@ -130,7 +130,7 @@ async fn the_slot_of_a_node_that_left_is_lost_later() {
     cluster.stop().await;
 }
 
-fn rests(cluster: &Cluster, gone: NodeId) -> bool {
+fn is_removed_from_voters(cluster: &TestCluster, gone: NodeId) -> bool {
     cluster.nodes.values().any(|node| {
         node.is_leader() && {
             let voters = node.replica().status().voters;
@@ -140,9 +140,9 @@ fn rests(cluster: &Cluster, gone: NodeId) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_kek_that_wrapped_as_much_as_it_may_is_replaced() {
-    let cluster = Cluster::of_one().await;
-    cluster.until("the first can serve", |cluster| cluster.at_rest(1)).await;
+async fn kek_is_rotated_at_its_wrap_limit() {
+    let cluster = TestCluster::single_node().await;
+    cluster.wait_until("the first can serve", |cluster| cluster.is_steady(1)).await;
     let first = active(cluster.leader());
     let kek = KekPolicyPatch { wraps_max: Some(100), ..KekPolicyPatch::default() };
     let patch =
@@ -150,7 +150,7 @@ async fn a_kek_that_wrapped_as_much_as_it_may_is_replaced() {
     let set = cluster
         .leader()
         .settings
-        .patch(&mut cluster.invocation(Action::UpdateSettings), patch)
+        .patch(&mut cluster.request_context(Action::UpdateSettings), patch)
         .await
         .unwrap()
         .value;
@@ -158,16 +158,17 @@ async fn a_kek_that_wrapped_as_much_as_it_may_is_replaced() {
     cluster.create_key("k").await;
     for _ in 0..100 {
         // A key rotation that races with the KEK rotation is retried under the new KEK.
-        let rotate = async |it: &mut Invocation| cluster.keys().rotate_key(it, &named("k")).await;
+        let rotate =
+            async |it: &mut RequestContext| cluster.keys().rotate_key(it, &named("k")).await;
         cluster
             .leader()
-            .with_retries(cluster.on_key(Action::RotateKey, "k"), rotate)
+            .with_retries(cluster.key_context(Action::RotateKey, "k"), rotate)
             .await
             .unwrap();
     }
     cluster
-        .until("another KEK is active and nothing is under the first", |cluster| {
-            active(cluster.leader()) == Epoch(first.0 + 1) && cluster.at_rest(1)
+        .wait_until("another KEK is active and nothing is under the first", |cluster| {
+            active(cluster.leader()) == Epoch(first.0 + 1) && cluster.is_steady(1)
         })
         .await;
     let active = active(cluster.leader());

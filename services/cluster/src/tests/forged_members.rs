@@ -5,8 +5,8 @@ use super::*;
 /// An attacker with write access to the Raft log adds forged members. The state machine accepts any
 /// well-formed record, but no node may trust them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
-    let cluster = Cluster::of_three().await;
+async fn forged_member_in_the_state_is_rejected_by_every_node() {
+    let cluster = TestCluster::three_nodes().await;
     let dir = tempfile::tempdir().unwrap();
     let mut planted = Vec::new();
     for (name, forgery) in [
@@ -16,12 +16,13 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
         ("swapped", Forgery::SwappedEnrolment),
     ] {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (me, slot) = (newcomer(name, &listener), open_slot(dir.path(), name));
-        let node = cluster.plant(&slot, &me, forgery).await;
+        let (me, slot) = (joining_node(name, &listener), open_slot(dir.path(), name));
+        let node = cluster.forge_member(&slot, &me, forgery).await;
         for one in cluster.nodes.values() {
-            let knows =
-                |one: &Node| one.replica().read(|view| view::member(view, node).unwrap()).is_some();
-            let deadline = Instant::now() + PATIENCE;
+            let knows = |one: &TestNode| {
+                one.replica().read(|view| view::member(view, node).unwrap()).is_some()
+            };
+            let deadline = Instant::now() + TEST_TIMEOUT;
             while !knows(one) {
                 assert!(Instant::now() < deadline, "{name} is not in every state");
                 tokio::time::sleep(Duration::from_millis(20)).await;
@@ -33,7 +34,7 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
     let epoch = cluster
         .leader()
         .kek
-        .rotate(&mut cluster.invocation(Action::RotateKek))
+        .rotate(&mut cluster.request_context(Action::RotateKek))
         .await
         .unwrap()
         .value
@@ -41,7 +42,7 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
     // The new KEK never becomes active, because the forged voters never acknowledge it. Write
     // access to the log allows denial of service, but reveals no keys.
     let three = BTreeSet::from([NodeId(1), NodeId(2), NodeId(3)]);
-    let distributed = |cluster: &Cluster| {
+    let distributed = |cluster: &TestCluster| {
         cluster.nodes.values().all(|node| {
             let made = node.replica().read(|view| view::epoch(view, epoch).unwrap());
             made.is_some_and(|made| {
@@ -50,7 +51,7 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
             })
         })
     };
-    cluster.until("the members have the new KEK", distributed).await;
+    cluster.wait_until("the members have the new KEK", distributed).await;
 
     let trusting = Roster::new(
         NodeId(99),
@@ -77,7 +78,7 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
             assert!(!shared, "{name}: node {id} knows of a share for it");
 
             let address = &one.handles.local.node().peer_address;
-            for lane in [Lane::Raft, Lane::Forward] {
+            for lane in [Channel::Raft, Channel::Forward] {
                 let deadline = Instant::now() + Duration::from_secs(5);
                 let called = peers.call(*id, address, lane, Bytes::from_static(b"x"), deadline);
                 let refused = called.await.unwrap_err();
@@ -102,10 +103,10 @@ enum Forgery {
     SwappedEnrolment,
 }
 
-impl Cluster {
+impl TestCluster {
     /// Commits a forged member record directly, bypassing the leader's signature checks.
-    async fn plant(&self, slot: &Slot, me: &Newcomer, forgery: Forgery) -> NodeId {
-        let until = Instant::now() + PATIENCE;
+    async fn forge_member(&self, slot: &Slot, me: &JoiningNode, forgery: Forgery) -> NodeId {
+        let until = Instant::now() + TEST_TIMEOUT;
         let text = self.join_token().await;
         let id = text.split('.').nth(1).and_then(model_types::TokenId::parse).unwrap();
         let keys = slot.node_keys(&me.name).await.unwrap();
@@ -134,7 +135,8 @@ impl Cluster {
                 vec![signature]
             }
             Forgery::SwappedEnrolment => {
-                let signed = trust::Statement { enrolment: vec![9], ..join.statement.clone() };
+                let signed =
+                    trust::MemberStatement { enrolment: vec![9], ..join.statement.clone() };
                 vec![sign(&self.operator, &signed.to_bytes())]
             }
         };

@@ -7,7 +7,7 @@ use tokio::task::JoinHandle;
 
 use super::*;
 
-impl Cluster {
+impl TestCluster {
     fn format(&self, node: u64) -> u16 {
         let found = self.nodes[&node].replica().read(|view| view::cluster(view));
         found.unwrap().map_or(0, |cluster| cluster.format)
@@ -18,7 +18,7 @@ impl Cluster {
         let node = self.nodes.remove(&id).unwrap();
         let NodeInfo { name, api_address, peer_address, zone, .. } =
             node.handles.local.node().clone();
-        let me = Newcomer {
+        let me = JoiningNode {
             name: name.clone(),
             api_address,
             peer_address,
@@ -48,7 +48,7 @@ impl Cluster {
             let statuses = self.nodes.values().map(|node| node.replica().status());
             statuses.map(|status| status.state_digest).collect()
         };
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         loop {
             let seen = digests();
             if seen.iter().all(|digest| digest.index == seen[0].index) {
@@ -63,9 +63,9 @@ impl Cluster {
     /// Starts a background task that keeps creating keys on whichever of `nodes` is the leader.
     fn load(&self, nodes: &[u64]) -> Load {
         let (end, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let clone = |node: &Node| (node.handles.clone(), node.keys.clone());
+        let clone = |node: &TestNode| (node.handles.clone(), node.keys.clone());
         let services: Vec<_> = nodes.iter().map(|id| clone(&self.nodes[id])).collect();
-        let credential = self.invocation(Action::CreateKey);
+        let credential = self.request_context(Action::CreateKey);
         let work = tokio::spawn({
             let (end, done) = (Arc::clone(&end), Arc::clone(&done));
             async move {
@@ -78,9 +78,13 @@ impl Cluster {
                     let deadline = Instant::now() + Duration::from_secs(2);
                     let operation = OperationId(operation);
                     let new = plain(&format!("load-{number}"));
-                    let about = About::from(&new.name);
-                    let mut invocation =
-                        Invocation { about, operation, deadline, ..credential.clone() };
+                    let about = RequestAttributes::from(&new.name);
+                    let mut invocation = RequestContext {
+                        attributes: about,
+                        operation,
+                        deadline,
+                        ..credential.clone()
+                    };
                     let leader = services.iter().find(|(handles, _)| handles.local.is_leader());
                     let made = match leader {
                         Some((_, keys)) => keys.create_key(&mut invocation, &new).await,
@@ -106,7 +110,7 @@ struct Load {
 impl Load {
     async fn more(&self, count: u64) {
         let from = self.done.load(Ordering::Relaxed);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TEST_TIMEOUT;
         while self.done.load(Ordering::Relaxed) < from + count {
             assert!(Instant::now() < deadline, "the load stands still");
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -121,24 +125,24 @@ impl Load {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_format_is_switched_when_the_last_member_reads_it() {
-    let mut cluster = Cluster::of_one_reading(1).await;
+    let mut cluster = TestCluster::single_node_with_format(1).await;
     cluster.admit("n2").await;
     cluster.admit("n3").await;
-    cluster.until("three vote and hold one epoch", |cluster| cluster.at_rest(3)).await;
+    cluster.wait_until("three vote and hold one epoch", |cluster| cluster.is_steady(3)).await;
     cluster
         .leader()
         .leadership
-        .transfer(&mut cluster.invocation(Action::TransferLeader), Some(NodeId(2)))
+        .transfer(&mut cluster.request_context(Action::TransferLeader), Some(NodeId(2)))
         .await
         .unwrap();
-    cluster.until("another leads", |cluster| cluster.nodes[&2].is_leader()).await;
+    cluster.wait_until("another leads", |cluster| cluster.nodes[&2].is_leader()).await;
 
     // Two members support the newer state format and one does not. The cluster must keep working on
     // the old format.
     let load = cluster.load(&[2, 3]);
     load.more(20).await;
     let kit = DropKit { id: model_types::KitId([1; 16]) };
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TEST_TIMEOUT;
     let early =
         cluster.leader().handles.system.commit(UncheckedChange(kit), until).await.unwrap_err();
     assert!(early.to_string().contains("needs format 2"), "{early}");
@@ -152,21 +156,21 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     load.more(10).await;
     cluster.restart(1, model::FORMAT).await;
     cluster
-        .until("all stand at the newer format", |cluster| {
+        .wait_until("all stand at the newer format", |cluster| {
             [1, 2, 3].iter().all(|node| cluster.format(*node) == model::FORMAT)
         })
         .await;
     load.more(20).await;
     load.end().await;
-    cluster.until("the first takes part", |cluster| cluster.at_rest(3)).await;
+    cluster.wait_until("the first takes part", |cluster| cluster.is_steady(3)).await;
     cluster.digests_agree().await;
 
     // After the switch, a node limited to the old state format can neither join nor restart.
-    let old = Newcomer { format_max: 1, ..newcomer("n4", &listener().await) };
+    let old = JoiningNode { format_max: 1, ..joining_node("n4", &listener().await) };
     let slot = open_slot(cluster.dir.path(), "n4");
     let addresses = [cluster.leader().handles.local.node().peer_address.clone()];
     let text = cluster.join_token().await;
-    let refused = join(&slot, &text, &addresses, &old, Instant::now() + PATIENCE, |_| ()).await;
+    let refused = join(&slot, &text, &addresses, &old, Instant::now() + TEST_TIMEOUT, |_| ()).await;
     let Err(JoinError::Refused(why)) = refused else { panic!("{refused:?}") };
     let newest = model::FORMAT;
     let expected = format!("format {newest} is in force, this node reads up to format 1");
@@ -193,8 +197,8 @@ async fn listener() -> TcpListener {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_cluster_stands_at_the_newest_format() {
-    let cluster = Cluster::of_one().await;
+async fn new_cluster_uses_the_newest_format() {
+    let cluster = TestCluster::single_node().await;
     assert_eq!(cluster.format(1), model::FORMAT);
     cluster.stop().await;
 }

@@ -1,37 +1,37 @@
 //! Tests that every KEK is wrapped to the recovery kits, and that a kit can recover it.
 
-use crypto::kit::KitPrivate;
+use crypto::kit::KitPrivateKey;
 use model::{Kit, PinKit};
 use model_types::{KitId, Time};
 use trust::KitStatement;
 use trust::signature::MEMBER;
-use wrapping::Bound;
+use wrapping::KeyBinding;
 
 use super::*;
 
-fn statement(cluster: &Cluster, kit: &KitPrivate, name: &str) -> Vec<u8> {
+fn statement(cluster: &TestCluster, kit: &KitPrivateKey, name: &str) -> Vec<u8> {
     let lineage = cluster.leader().roster.pinned().lineage;
     let (id, public) = (KitId(kit.id()), kit.public().to_vec());
     KitStatement { lineage, id, name: name.into(), public, threshold: 2, shares: 3 }.to_bytes()
 }
 
-impl Cluster {
-    async fn pin(&self, kit: &KitPrivate, name: &str) -> Result<(), Error> {
+impl TestCluster {
+    async fn pin(&self, kit: &KitPrivateKey, name: &str) -> Result<(), Error> {
         let bytes = statement(self, kit, name);
         let signature = self.operator.sign(crypto::sign::KIT, &bytes);
         self.leader()
             .kits
-            .pin(&mut self.invocation(Action::PinRecoveryKit), bytes, &signature)
+            .pin(&mut self.request_context(Action::PinRecoveryKit), bytes, &signature)
             .await
             .map(drop)
     }
 
     /// Waits until the active KEK is wrapped to this recovery kit and the KEK rotation has
     /// finished.
-    async fn until_escrowed(&self, kit: &KitPrivate, voters: usize) {
+    async fn until_escrowed(&self, kit: &KitPrivateKey, voters: usize) {
         let id = KitId(kit.id());
-        self.until("the active epoch is escrowed", |cluster| {
-            cluster.at_rest(voters)
+        self.wait_until("the active epoch is escrowed", |cluster| {
+            cluster.is_steady(voters)
                 && cluster.leader().replica().read(|view| {
                     let active = view::cluster(view).unwrap().unwrap().active_epoch;
                     view::escrow(view, active).unwrap().contains_key(&id)
@@ -40,11 +40,11 @@ impl Cluster {
         .await;
     }
 
-    async fn escrow(&self, kit: &KitPrivate) -> Vec<Escrowed> {
+    async fn escrow(&self, kit: &KitPrivateKey) -> Vec<EscrowedKek> {
         let seen = self
             .leader()
             .kits
-            .list(&mut self.invocation(Action::ListRecoveryKits))
+            .list(&mut self.request_context(Action::ListRecoveryKits))
             .await
             .unwrap()
             .value;
@@ -54,18 +54,18 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_kit_brings_back_what_every_slot_lost() {
-    let mut cluster = Cluster::of_one().await;
+async fn kit_recovers_the_kek_into_a_new_hsm() {
+    let mut cluster = TestCluster::single_node().await;
     cluster.admit("n2").await;
-    cluster.until("two hold one epoch", |cluster| cluster.at_rest(2)).await;
+    cluster.wait_until("two hold one epoch", |cluster| cluster.is_steady(2)).await;
     cluster.create_key("k").await;
-    let kit = KitPrivate::generate().unwrap();
+    let kit = KitPrivateKey::generate().unwrap();
     cluster.pin(&kit, "offsite").await.unwrap();
     cluster.until_escrowed(&kit, 2).await;
     let status = cluster
         .leader()
         .overview
-        .show(&mut cluster.invocation(Action::ShowCluster))
+        .show(&mut cluster.request_context(Action::ShowCluster))
         .await
         .unwrap()
         .value;
@@ -79,11 +79,14 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     let enrolment = slot.node_keys("spare").await.unwrap().enrolment_spki;
     let share = kit.rewrap(&escrowed.share, &enrolment).unwrap();
     let kek = hsm::KekId(escrowed.kek.0);
-    slot.accept_share(kek, share, escrowed.canary.clone()).await.unwrap();
+    slot.import_kek(kek, share, escrowed.canary.clone()).await.unwrap();
     let key = cluster.leader().replica().read(|view| {
         let key = view::key(view, &Namespace::default(), "k").unwrap().unwrap();
         let held = view::version(view, key.id, key.primary).unwrap().unwrap();
-        (Bound::of(cluster.leader().handles.local.lineage(), &key, key.primary), held.wrapped)
+        (
+            KeyBinding::for_version(cluster.leader().handles.local.lineage(), &key, key.primary),
+            held.wrapped,
+        )
     });
     let wrapped = key.1.expect("it has material");
     wrapping::unwrap(&slot, &key.0, &wrapped).await.expect("the key opens");
@@ -93,25 +96,25 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     let before = escrowed.epoch;
     cluster.admit("n3").await;
     cluster.until_escrowed(&kit, 3).await;
-    cluster.leader().kek.rotate(&mut cluster.invocation(Action::RotateKek)).await.unwrap();
+    cluster.leader().kek.rotate(&mut cluster.request_context(Action::RotateKek)).await.unwrap();
     cluster.until_escrowed(&kit, 3).await;
     let [escrowed] = &cluster.escrow(&kit).await[..] else { panic!("one epoch is in use") };
     assert!(escrowed.epoch > before);
     kit.check(&escrowed.share, &escrowed.kek.0, &escrowed.canary).unwrap();
 
     // A removed recovery kit cannot unwrap any later KEK.
-    let other = KitPrivate::generate().unwrap();
+    let other = KitPrivateKey::generate().unwrap();
     cluster.pin(&other, "onsite").await.unwrap();
     cluster.until_escrowed(&other, 3).await;
     cluster
         .leader()
         .kits
-        .unpin(&mut cluster.invocation(Action::DropRecoveryKit), KitId(kit.id()))
+        .unpin(&mut cluster.request_context(Action::DropRecoveryKit), KitId(kit.id()))
         .await
         .unwrap();
     cluster
-        .until("the dropped kit has no share left", |cluster| {
-            cluster.at_rest(3)
+        .wait_until("the dropped kit has no share left", |cluster| {
+            cluster.is_steady(3)
                 && cluster.leader().replica().read(|view| {
                     let epochs = view::epochs(view).unwrap();
                     epochs.iter().all(|epoch| {
@@ -128,9 +131,9 @@ async fn a_kit_brings_back_what_every_slot_lost() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
-    let cluster = Cluster::of_one().await;
-    cluster.until("it can serve", |cluster| cluster.at_rest(1)).await;
-    let kit = KitPrivate::generate().unwrap();
+    let cluster = TestCluster::single_node().await;
+    cluster.wait_until("it can serve", |cluster| cluster.is_steady(1)).await;
+    let kit = KitPrivateKey::generate().unwrap();
     let bytes = statement(&cluster, &kit, "forged");
     let stranger = OperatorKey::generate().unwrap().sign(crypto::sign::KIT, &bytes);
     let as_member = cluster.operator.sign(MEMBER, &bytes);
@@ -138,7 +141,7 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
         let pinned = cluster
             .leader()
             .kits
-            .pin(&mut cluster.invocation(Action::PinRecoveryKit), bytes.clone(), &signature)
+            .pin(&mut cluster.request_context(Action::PinRecoveryKit), bytes.clone(), &signature)
             .await;
         assert_eq!(pinned.map(drop), Err(Error::TooFewSigners { expected: 1, found: 0 }));
     }
@@ -148,13 +151,13 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
     let pinned = cluster
         .leader()
         .kits
-        .pin(&mut cluster.invocation(Action::PinRecoveryKit), odd.to_bytes(), &signature)
+        .pin(&mut cluster.request_context(Action::PinRecoveryKit), odd.to_bytes(), &signature)
         .await;
     assert!(matches!(pinned, Err(Error::Invalid(_))), "{pinned:?}");
 
     // Write two invalid kits directly to the Raft log: one unsigned, and one signed but without a
     // valid RSA key.
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TEST_TIMEOUT;
     let signed = |key: &OperatorKey, bytes: &[u8]| trust::Signature {
         by: key.public().0,
         bytes: key.sign(crypto::sign::KIT, bytes).to_vec(),
@@ -176,7 +179,7 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
     let before = cluster
         .leader()
         .overview
-        .show(&mut cluster.invocation(Action::ShowCluster))
+        .show(&mut cluster.request_context(Action::ShowCluster))
         .await
         .unwrap()
         .value;
@@ -184,12 +187,12 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
     let epoch = cluster
         .leader()
         .kek
-        .rotate(&mut cluster.invocation(Action::RotateKek))
+        .rotate(&mut cluster.request_context(Action::RotateKek))
         .await
         .unwrap()
         .value
         .epoch;
-    cluster.until("the new epoch is in use", |cluster| cluster.at_rest(1)).await;
+    cluster.wait_until("the new epoch is in use", |cluster| cluster.is_steady(1)).await;
     let (latest, escrow) = cluster.leader().replica().read(|view| {
         let latest = view::cluster(view).unwrap().unwrap().latest_epoch;
         (latest, view::escrow(view, latest).unwrap())

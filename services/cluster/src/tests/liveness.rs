@@ -9,18 +9,18 @@ const BOUND_MS: u64 = 12_000;
 
 /// The faults to inject: cut network links and unplugged HSMs.
 #[derive(Clone, Debug, Default)]
-struct Trouble {
+struct FaultSet {
     cut: BTreeSet<(NodeId, NodeId)>,
     /// Whether calls over a cut link hang instead of failing immediately.
     is_silent: bool,
-    away: BTreeSet<NodeId>,
+    unplugged: BTreeSet<NodeId>,
 }
 
 /// A `SplitMix64` random number generator, so that a seed gives the same sequence on every
 /// platform.
-struct Dice(u64);
+struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     /// Returns `true` with a probability of 1 in `of`.
     fn one_in(&mut self, of: u64) -> bool {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -30,12 +30,12 @@ impl Dice {
     }
 }
 
-impl Trouble {
-    fn draw(nodes: &[NodeId], dice: &mut Dice) -> Self {
+impl FaultSet {
+    fn draw(nodes: &[NodeId], rng: &mut SeededRng) -> Self {
         let pairs = nodes.iter().flat_map(|one| nodes.iter().map(move |other| (*one, *other)));
-        let cut = pairs.filter(|(one, other)| one < other && dice.one_in(3)).collect();
-        let away = nodes.iter().copied().filter(|_| dice.one_in(2)).collect();
-        Self { cut, is_silent: dice.one_in(2), away }
+        let cut = pairs.filter(|(one, other)| one < other && rng.one_in(3)).collect();
+        let away = nodes.iter().copied().filter(|_| rng.one_in(2)).collect();
+        Self { cut, is_silent: rng.one_in(2), unplugged: away }
     }
 
     /// Returns whether some majority of the nodes is still fully connected.
@@ -49,8 +49,8 @@ impl Trouble {
     }
 }
 
-impl Cluster {
-    fn suffer(&self, trouble: &Trouble, before: &Trouble) {
+impl TestCluster {
+    fn apply_faults(&self, trouble: &FaultSet, before: &FaultSet) {
         for (id, node) in &self.nodes {
             let of_this = |(one, other): &(NodeId, NodeId)| match NodeId(*id) {
                 it if it == *one => Some(*other),
@@ -59,16 +59,16 @@ impl Cluster {
             };
             let unheard: Vec<NodeId> = trouble.cut.iter().filter_map(of_this).collect();
             let keys = unheard.iter().map(|node| self.keys_of(*node));
-            node.unheard.set(keys, trouble.is_silent);
+            node.cut_links.set(keys, trouble.is_silent);
             for other in &unheard {
-                node.peers.forget(other.0);
+                node.peers.disconnect(other.0);
             }
         }
-        for node in trouble.away.difference(&before.away) {
-            self.pull(*node);
+        for node in trouble.unplugged.difference(&before.unplugged) {
+            self.unplug_hsm(*node);
         }
-        for node in before.away.difference(&trouble.away) {
-            self.put_back(*node);
+        for node in before.unplugged.difference(&trouble.unplugged) {
+            self.replug_hsm(*node);
         }
     }
 
@@ -85,18 +85,23 @@ impl Cluster {
     /// took.
     async fn revoke(&self, disable: bool, bound: Duration) -> Result<Duration, Error> {
         let (action, step) = if disable {
-            (Action::DisableKey, model::Step::Disable)
+            (Action::DisableKey, model::LifecycleStep::Disable)
         } else {
-            (Action::EnableKey, model::Step::Enable)
+            (Action::EnableKey, model::LifecycleStep::Enable)
         };
         let began = Instant::now();
         loop {
             let mut last = Error::NotLeader { leader: None };
             for node in self.nodes.values().filter(|node| node.is_leader()) {
-                let mut invocation =
-                    Invocation { deadline: Instant::now() + bound / 4, ..self.on_key(action, "k") };
-                let done =
-                    node.keys.step_key(&mut invocation, &named("k"), step.clone()).await.map(drop);
+                let mut invocation = RequestContext {
+                    deadline: Instant::now() + bound / 4,
+                    ..self.key_context(action, "k")
+                };
+                let done = node
+                    .keys
+                    .transition_key(&mut invocation, &named("k"), step.clone())
+                    .await
+                    .map(drop);
                 match done {
                     Ok(()) => return Ok(began.elapsed()),
                     Err(error) => last = error,
@@ -112,18 +117,24 @@ impl Cluster {
 
 /// The number of cases with a connected majority, and the slowest key revocation among them.
 #[derive(Default)]
-struct Tried {
+struct LivenessStats {
     revocations: u64,
     longest: Duration,
 }
 
-impl Tried {
-    async fn endure(&mut self, cluster: &Cluster, cases: u64, dice: &mut Dice, bound: Duration) {
+impl LivenessStats {
+    async fn run_cases(
+        &mut self,
+        cluster: &TestCluster,
+        cases: u64,
+        rng: &mut SeededRng,
+        bound: Duration,
+    ) {
         let nodes: Vec<_> = cluster.nodes.keys().copied().map(NodeId).collect();
-        let mut before = Trouble::default();
+        let mut before = FaultSet::default();
         for case in 0..cases {
-            let trouble = Trouble::draw(&nodes, dice);
-            cluster.suffer(&trouble, &before);
+            let trouble = FaultSet::draw(&nodes, rng);
+            cluster.apply_faults(&trouble, &before);
             if trouble.leaves_a_majority(&nodes) {
                 let disable = self.revocations.is_multiple_of(2);
                 let took = cluster.revoke(disable, bound).await.unwrap_or_else(|error| {
@@ -137,8 +148,8 @@ impl Tried {
             }
             before = trouble;
         }
-        cluster.suffer(&Trouble::default(), &before);
-        cluster.until("all is well again", |cluster| cluster.at_rest(nodes.len())).await;
+        cluster.apply_faults(&FaultSet::default(), &before);
+        cluster.wait_until("all is well again", |cluster| cluster.is_steady(nodes.len())).await;
     }
 }
 
@@ -149,22 +160,22 @@ async fn a_majority_that_can_talk_can_revoke() {
     };
     let (cases, seed) = (size("LIVENESS_CASES", 12), size("LIVENESS_SEED", 1));
     let bound = Duration::from_millis(size("LIVENESS_BOUND_MS", BOUND_MS));
-    let mut tried = Tried::default();
+    let mut tried = LivenessStats::default();
     for voters in 3..=5 {
-        let mut cluster = Cluster::of_three().await;
+        let mut cluster = TestCluster::three_nodes().await;
         for number in 4..=voters {
             cluster.admit(&format!("n{number}")).await;
         }
-        cluster.until("all vote", |cluster| cluster.at_rest(voters)).await;
+        cluster.wait_until("all vote", |cluster| cluster.is_steady(voters)).await;
         cluster.create_key("k").await;
-        let mut dice = Dice(seed * 1_000 + voters as u64);
-        tried.endure(&cluster, cases / 6, &mut dice, bound).await;
+        let mut rng = SeededRng(seed * 1_000 + voters as u64);
+        tried.run_cases(&cluster, cases / 6, &mut rng, bound).await;
         cluster.move_into_memory().await;
-        cluster.until("all are back", |cluster| cluster.at_rest(voters)).await;
-        tried.endure(&cluster, cases / 6, &mut dice, bound).await;
+        cluster.wait_until("all are back", |cluster| cluster.is_steady(voters)).await;
+        tried.run_cases(&cluster, cases / 6, &mut rng, bound).await;
         cluster.stop().await;
     }
-    let Tried { revocations, longest } = tried;
+    let LivenessStats { revocations, longest } = tried;
     assert!(
         revocations * 2 > cases,
         "a majority could talk in {revocations} of {cases} cases only"
@@ -174,25 +185,25 @@ async fn a_majority_that_can_talk_can_revoke() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_cut_off_serves_nobody() {
-    let cluster = Cluster::of_three().await;
-    let serve = |cluster: &Cluster| {
+async fn partitioned_node_stops_serving() {
+    let cluster = TestCluster::three_nodes().await;
+    let serve = |cluster: &TestCluster| {
         let serving = cluster.nodes.values().filter(|node| node.condition.can_serve());
-        serving.map(Node::node_id).collect::<BTreeSet<_>>()
+        serving.map(TestNode::node_id).collect::<BTreeSet<_>>()
     };
     let all: BTreeSet<_> = cluster.nodes.keys().copied().map(NodeId).collect();
-    cluster.until("all serve", |cluster| serve(cluster) == all).await;
+    cluster.wait_until("all serve", |cluster| serve(cluster) == all).await;
     for leads in [false, true] {
         let lone = cluster.nodes.values().find(|node| node.is_leader() == leads);
         let lone = lone.expect("one leads, two follow").node_id();
         let others: BTreeSet<_> = all.iter().copied().filter(|node| *node != lone).collect();
         let cut = others.iter().map(|other| (lone, *other)).collect();
-        let trouble = Trouble { cut, is_silent: true, away: BTreeSet::new() };
-        cluster.suffer(&trouble, &Trouble::default());
-        cluster.until("the others serve alone", |cluster| serve(cluster) == others).await;
+        let trouble = FaultSet { cut, is_silent: true, unplugged: BTreeSet::new() };
+        cluster.apply_faults(&trouble, &FaultSet::default());
+        cluster.wait_until("the others serve alone", |cluster| serve(cluster) == others).await;
         assert_eq!(cluster.health(lone.0).leader, None);
-        cluster.suffer(&Trouble::default(), &trouble);
-        cluster.until("all serve again", |cluster| serve(cluster) == all).await;
+        cluster.apply_faults(&FaultSet::default(), &trouble);
+        cluster.wait_until("all serve again", |cluster| serve(cluster) == all).await;
     }
     cluster.stop().await;
 }

@@ -3,22 +3,22 @@
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_of_a_member_stands_aside_and_the_member_goes_on() {
-    copies_stand_aside(1).await;
+async fn cloned_member_withdraws_and_the_original_continues() {
+    assert_clones_withdraw(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copies_of_all_members_stop_nothing() {
-    copies_stand_aside(3).await;
+    assert_clones_withdraw(3).await;
 }
 
 /// Starts clones of `count` members, followers first, and asserts that every clone withdraws from
 /// Raft.
-async fn copies_stand_aside(count: usize) {
-    let cluster = Cluster::of_three().await;
+async fn assert_clones_withdraw(count: usize) {
+    let cluster = TestCluster::three_nodes().await;
     let mut copies = Vec::new();
     for it in cluster.leader_first().into_iter().rev().take(count) {
-        let original = cluster.nodes[&it.0].to_start_again();
+        let original = cluster.nodes[&it.0].restart_info();
         // Retry if the clone refuses to start, which happens when two members report that its data
         // is out of date.
         copies.push(loop {
@@ -29,17 +29,18 @@ async fn copies_stand_aside(count: usize) {
             std::fs::copy(token, token_of(elsewhere.path(), name)).unwrap();
             match original.start(elsewhere.path(), "127.0.0.1:0", BTreeMap::new()).await {
                 Ok(copied) => break (copied, original, elsewhere),
-                Err(OpenError::WentBack { .. }) => {}
+                Err(OpenError::RolledBack { .. }) => {}
                 Err(error) => panic!("{error}"),
             }
         });
     }
-    let stand_aside =
-        |_: &Cluster| copies.iter().all(|(copied, ..)| copied.condition.outside().is_some());
-    cluster.until("no copy takes part", stand_aside).await;
+    let stand_aside = |_: &TestCluster| {
+        copies.iter().all(|(copied, ..)| copied.condition.exclusion_reason().is_some())
+    };
+    cluster.wait_until("no copy takes part", stand_aside).await;
     cluster.create_key("k").await;
     for (copied, original, _elsewhere) in copies {
-        assert!(cluster.nodes[&original.id.0].condition.outside().is_none());
+        assert!(cluster.nodes[&original.id.0].condition.exclusion_reason().is_none());
         for node in cluster.nodes.values() {
             assert_eq!(
                 node.roster.peer(original.id).unwrap().peer_address,
@@ -52,8 +53,8 @@ async fn copies_stand_aside(count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_says_a_wrong_address_stays_where_it_is() {
-    let mut cluster = Cluster::of_three().await;
+async fn unreachable_advertised_address_is_ignored() {
+    let mut cluster = TestCluster::three_nodes().await;
     let [leader, _, it] = cluster.leader_first();
     let mut stopped = cluster.stop_node(it).await;
     let listens = stopped.me.peer_address.clone();
@@ -61,12 +62,12 @@ async fn a_member_that_says_a_wrong_address_stays_where_it_is() {
     stopped.me.peer_address = "127.0.0.1:1".into();
     cluster.start_again(&stopped, &listens).await;
     cluster
-        .until("it is told", |cluster| {
+        .wait_until("it is told", |cluster| {
             let lines = cluster.nodes[&it.0].condition.warnings().lines();
             lines.iter().any(|line| line.contains("does not reach this node at 127.0.0.1:1"))
         })
         .await;
-    cluster.until("it takes part", |cluster| cluster.at_rest(3)).await;
+    cluster.wait_until("it takes part", |cluster| cluster.is_steady(3)).await;
     assert_eq!(cluster.nodes[&leader.0].roster.peer(it).unwrap().peer_address, listens);
     cluster.stop().await;
 }
@@ -75,20 +76,20 @@ async fn a_member_that_says_a_wrong_address_stays_where_it_is() {
 /// must therefore learn the new address without a commit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_moved_is_found_without_a_leader() {
-    let mut cluster = Cluster::of_three().await;
+    let mut cluster = TestCluster::three_nodes().await;
     let [stays, down, moves] = cluster.leader_first();
     let stopped = cluster.stop_node(moves).await;
     cluster.create_key("k").await;
     cluster.stop_node(down).await;
     cluster.start_again(&stopped, "127.0.0.1:0").await;
-    cluster.until("it leads again", |cluster| cluster.nodes[&stays.0].is_leader()).await;
+    cluster.wait_until("it leads again", |cluster| cluster.nodes[&stays.0].is_leader()).await;
     cluster.create_key("l").await;
     cluster.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_members_can_move_at_once_if_one_knows_where_to() {
-    let mut cluster = Cluster::of_three().await;
+    let mut cluster = TestCluster::three_nodes().await;
     let mut stopped = Vec::new();
     for node in cluster.leader_first() {
         stopped.push(cluster.stop_node(node).await);
@@ -105,12 +106,12 @@ async fn all_members_can_move_at_once_if_one_knows_where_to() {
         let node = one.start(&home, &one.me.peer_address, moved).await.unwrap();
         cluster.nodes.insert(one.id.0, node);
     }
-    cluster.until("they found one another", |cluster| cluster.at_rest(3)).await;
-    let written = |cluster: &Cluster| {
+    cluster.wait_until("they found one another", |cluster| cluster.is_steady(3)).await;
+    let written = |cluster: &TestCluster| {
         let members = cluster.leader().replica().read(|view| view::members(view)).unwrap();
         members.iter().all(|member| moved[&member.name] == member.peer_address)
     };
-    cluster.until("a leader wrote it down", written).await;
+    cluster.wait_until("a leader wrote it down", written).await;
     cluster.stop().await;
 }
 

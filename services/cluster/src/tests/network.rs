@@ -33,7 +33,7 @@ impl Network {
     }
 }
 
-impl Cluster {
+impl TestCluster {
     /// Restarts all members on an in-memory network.
     pub(super) async fn move_into_memory(&mut self) {
         let nodes: Vec<_> = self.nodes.keys().copied().map(NodeId).collect();
@@ -52,9 +52,9 @@ impl Cluster {
 
 /// A fake API probe that derives the node ID from the host name, so `n2.test` is node 2.
 #[derive(Debug)]
-pub(super) struct ByName;
+pub(super) struct HostNameProbe;
 
-impl ApiProbe for ByName {
+impl ApiProbe for HostNameProbe {
     fn node_at<'a>(&'a self, host: &'a str, _: u16) -> BoxFuture<'a, Option<NodeId>> {
         Box::pin(async { host.strip_prefix('n')?.strip_suffix(".test")?.parse().ok().map(NodeId) })
     }

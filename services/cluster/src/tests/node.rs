@@ -3,32 +3,32 @@
 use super::*;
 use crate::handles::Handles;
 
-pub(super) struct Node {
+pub(super) struct TestNode {
     pub(super) services: ClusterServices,
     pub(super) handles: Handles,
     pub(super) operations: pipeline::CryptoOperations,
     pub(super) unwrapper: Unwrapper,
     pub(super) peers: Peers,
     pub(super) roster: Arc<Roster>,
-    pub(super) keys: Keys,
+    pub(super) keys: KeyService,
     pub(super) slot: Slot,
     pub(super) stop: watch::Sender<bool>,
-    pub(super) wire: CancellationToken,
-    pub(super) clock: Arc<Moved>,
-    pub(super) is_deaf: Arc<AtomicBool>,
-    pub(super) unheard: Arc<Unheard>,
+    pub(super) stop_transport: CancellationToken,
+    pub(super) clock: Arc<OffsetClock>,
+    pub(super) is_raft_only: Arc<AtomicBool>,
+    pub(super) cut_links: Arc<CutLinks>,
 }
 
 /// The data needed to restart a stopped node, at the same or a new address.
-pub(super) struct Stopped {
-    pub(super) me: Newcomer,
+pub(super) struct RestartInfo {
+    pub(super) me: JoiningNode,
     pub(super) id: NodeId,
     pub(super) cluster: model_types::ClusterId,
-    pub(super) pinned: trust::Pinned,
+    pub(super) pinned: trust::TrustRoot,
     pub(super) members: Vec<model::Member>,
 }
 
-impl Stopped {
+impl RestartInfo {
     /// Starts the node from the data and HSM token in `dir`. If `listen` has port 0, the node
     /// advertises the new port.
     pub(super) async fn start(
@@ -36,7 +36,7 @@ impl Stopped {
         dir: &Path,
         listen: &str,
         moved: BTreeMap<String, String>,
-    ) -> Result<Node, OpenError> {
+    ) -> Result<TestNode, OpenError> {
         let listener = TcpListener::bind(listen).await.unwrap();
         let mut me = self.me.clone();
         if listen.ends_with(":0") {
@@ -49,13 +49,13 @@ impl Stopped {
         &self,
         network: Network,
         dir: &Path,
-        me: Newcomer,
+        me: JoiningNode,
         moved: BTreeMap<String, String>,
-    ) -> Result<Node, OpenError> {
+    ) -> Result<TestNode, OpenError> {
         let slot = open_slot(dir, &me.name);
         let roster = Roster::new(self.id, self.pinned.clone(), self.members.clone());
         let home = dir.join(&me.name);
-        let roster = roster.with_moved(moved);
+        let roster = roster.with_address_overrides(moved);
         assemble(home, slot, &me, self.id, self.cluster, roster, network).await
     }
 }
@@ -66,12 +66,12 @@ pub(super) fn token_of(dir: &Path, name: &str) -> PathBuf {
 
 pub(super) fn open_slot(dir: &Path, name: &str) -> Slot {
     let (path, pin) = (token_of(dir, name), secrecy::SecretString::from("1234"));
-    let options = hsm::Options { workers: 2, ..hsm::Options::default() };
+    let options = hsm::PoolOptions { workers: 2, ..hsm::PoolOptions::default() };
     hsm::testing::open(path, &pin, options).unwrap()
 }
 
-pub(super) fn newcomer(name: &str, listener: &TcpListener) -> Newcomer {
-    Newcomer {
+pub(super) fn joining_node(name: &str, listener: &TcpListener) -> JoiningNode {
+    JoiningNode {
         name: name.into(),
         api_address: format!("https://{name}.test:8443"),
         peer_address: listener.local_addr().unwrap().to_string(),
@@ -85,15 +85,15 @@ pub(super) fn newcomer(name: &str, listener: &TcpListener) -> Newcomer {
 pub(super) async fn assemble(
     dir: PathBuf,
     slot: Slot,
-    me: &Newcomer,
+    me: &JoiningNode,
     id: NodeId,
     cluster: model_types::ClusterId,
     roster: Roster,
     network: Network,
-) -> Result<Node, OpenError> {
+) -> Result<TestNode, OpenError> {
     let roster = Arc::new(roster);
     let spki = slot.node_keys(&me.name).await.unwrap().identity_spki;
-    let identity = SlotIdentity::new(slot.clone(), spki).of_member(roster.clone());
+    let identity = SlotIdentity::new(slot.clone(), spki).with_delegates(roster.clone());
     let peers = network.peers(identity, roster.clone());
     let config = raft_store::Config::new(dir, id, cluster, roster.pinned().lineage);
     // `LIVENESS_SLOWER` multiplies the Raft timeouts, to test election times with settings for
@@ -116,7 +116,7 @@ pub(super) async fn assemble(
         Replica::create(config, peers.clone(), roster.clone()).await.unwrap()
     };
     let info = NodeInfo {
-        audit: Some(pipeline::AuditShape::default()),
+        audit: Some(pipeline::AuditLogOptions::default()),
         id,
         name: me.name.clone(),
         api_address: me.api_address.clone(),
@@ -125,8 +125,8 @@ pub(super) async fn assemble(
         version: "test".into(),
         format_max: me.format_max,
     };
-    let (clock, is_deaf) = (Arc::<Moved>::default(), Arc::<AtomicBool>::default());
-    let seams = Seams::new(clock.clone(), clock.clone());
+    let (clock, is_deaf) = (Arc::<OffsetClock>::default(), Arc::<AtomicBool>::default());
+    let seams = Environment::new(clock.clone(), clock.clone());
     let pipeline::Pipeline { local, requests, operations, system, .. } =
         pipeline::Pipeline::new(replica.clone(), info, roster.lineage(), seams);
     let handles = ClusterHandles {
@@ -137,36 +137,44 @@ pub(super) async fn assemble(
     };
     let unwrapper = Unwrapper::new(slot.clone());
     let cache = CacheOptions { keys: 100, ..CacheOptions::default() };
-    let keys = Keys::new(local, requests, operations.clone(), system, unwrapper.clone(), cache);
+    let keys =
+        KeyService::new(local, requests, operations.clone(), system, unwrapper.clone(), cache);
     let services = ClusterServices::new(
         handles.clone(),
         unwrapper.clone(),
         peers.clone(),
         Arc::clone(&roster),
         Warnings::default(),
-        Naming { configured: Vec::new(), probe: Arc::new(ByName) },
+        CertificateNaming { configured: Vec::new(), probe: Arc::new(HostNameProbe) },
     );
     let wire = CancellationToken::new();
-    let (handler, answering) = (replica.handler(), services.answering.clone());
-    let unheard = Arc::<Unheard>::default();
-    let mounted =
-        Mounted { handler, answering, is_deaf: is_deaf.clone(), unheard: unheard.clone() };
+    let (handler, answering) = (replica.handler(), services.peer_handler.clone());
+    let unheard = Arc::<CutLinks>::default();
+    let mounted = TestPeerService {
+        handler,
+        answering,
+        is_raft_only: is_deaf.clone(),
+        cut_links: unheard.clone(),
+    };
     let mounted = Arc::new(mounted);
     tokio::spawn(network.serve(me.peer_address.clone(), peers.clone(), mounted, wire.clone()));
     let (stop, stopped) = watch::channel(false);
-    let options =
-        Options { election_max, certificate: Some(CertificateOptions::default()), schedule: None };
+    let options = TaskOptions {
+        election_max,
+        certificate: Some(CertificateOptions::default()),
+        schedule: None,
+    };
     services.run(&options, &stopped);
     tokio::spawn({
         let (keys, mut stopped) = (keys.clone(), stopped);
         async move {
             tokio::select! {
-                () = keys.keep() => {}
+                () = keys.run_maintenance() => {}
                 _ = stopped.wait_for(|stopped| *stopped) => {}
             }
         }
     });
-    Ok(Node {
+    Ok(TestNode {
         services,
         handles: Arc::new(handles),
         operations,
@@ -176,30 +184,30 @@ pub(super) async fn assemble(
         keys,
         slot,
         stop,
-        wire,
+        stop_transport: wire,
         clock,
-        is_deaf,
-        unheard,
+        is_raft_only: is_deaf,
+        cut_links: unheard,
     })
 }
 
 /// The system clock, advanced by an adjustable number of milliseconds, and the system RNG.
 #[derive(Debug, Default)]
-pub(super) struct Moved(pub(super) AtomicU64);
+pub(super) struct OffsetClock(pub(super) AtomicU64);
 
-impl Clock for Moved {
+impl Clock for OffsetClock {
     fn now(&self) -> Time {
-        Time(Seams::system().now().0 + self.0.load(Ordering::Relaxed))
+        Time(Environment::system().now().0 + self.0.load(Ordering::Relaxed))
     }
 }
 
-impl Entropy for Moved {
-    fn fill(&self, bytes: &mut [u8]) -> Result<(), NoEntropy> {
-        crypto::random(bytes).map_err(|error| NoEntropy(error.to_string()))
+impl Entropy for OffsetClock {
+    fn fill(&self, bytes: &mut [u8]) -> Result<(), EntropyError> {
+        crypto::random(bytes).map_err(|error| EntropyError(error.to_string()))
     }
 }
 
-impl std::ops::Deref for Node {
+impl std::ops::Deref for TestNode {
     type Target = ClusterServices;
 
     fn deref(&self) -> &ClusterServices {
@@ -207,12 +215,12 @@ impl std::ops::Deref for Node {
     }
 }
 
-impl Node {
+impl TestNode {
     /// Calls a service of this node, and retries after a conflict as the gateway would.
     pub(super) async fn with_retries<T>(
         &self,
-        mut invocation: Invocation,
-        call: impl AsyncFn(&mut Invocation) -> Result<T, Error>,
+        mut invocation: RequestContext,
+        call: impl AsyncFn(&mut RequestContext) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let requests = &self.handles.requests;
         let mut retry = ConflictRetry::begin(&mut invocation);
@@ -236,27 +244,27 @@ impl Node {
         self.handles.local.is_leader()
     }
 
-    pub(super) fn to_start_again(&self) -> Stopped {
+    pub(super) fn restart_info(&self) -> RestartInfo {
         let NodeInfo { id, name, api_address, peer_address, .. } =
             self.handles.local.node().clone();
         let format_max = model::FORMAT;
         let me =
-            Newcomer { name, api_address, peer_address, zone: None, format_max, replace: false };
+            JoiningNode { name, api_address, peer_address, zone: None, format_max, replace: false };
         let pinned = self.roster.pinned().as_ref().clone();
         let (cluster, members) = self
             .replica()
             .read(|view| (view::cluster(view).unwrap().unwrap().id, view::members(view).unwrap()));
-        Stopped { me, id, cluster, pinned, members }
+        RestartInfo { me, id, cluster, pinned, members }
     }
 
-    pub(super) fn messenger(&self) -> Messenger {
-        Messenger::new(self.handles.clone(), self.peers.clone(), self.roster.clone())
+    pub(super) fn peer_client(&self) -> PeerClient {
+        PeerClient::new(self.handles.clone(), self.peers.clone(), self.roster.clone())
     }
 
     pub(super) async fn stop(self) {
         self.stop.send_replace(true);
-        self.wire.cancel();
-        self.unheard.stopped.cancel();
+        self.stop_transport.cancel();
+        self.cut_links.stopped.cancel();
         self.replica().clone().stop().await;
         self.slot.close().await;
     }

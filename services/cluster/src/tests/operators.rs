@@ -2,7 +2,7 @@
 
 use crypto::sign::OPERATORS;
 use trust::signature::MEMBER;
-use trust::{OperatorsStatement, Statement};
+use trust::{MemberStatement, OperatorsStatement};
 
 use super::super::test_members;
 use super::*;
@@ -11,19 +11,21 @@ fn set(keys: &[&OperatorKey], threshold: u16) -> Operators {
     Operators { keys: keys.iter().map(|key| key.public().0).collect(), threshold }
 }
 
-impl Cluster {
+impl TestCluster {
     async fn statement(&self, after: Operators) -> OperatorsStatement {
         let view = self
             .leader()
             .operators
-            .show(&mut self.invocation(Action::ShowOperators))
+            .show(&mut self.request_context(Action::ShowOperators))
             .await
             .unwrap()
             .value;
         let vouched = view
             .members
             .iter()
-            .map(|bytes| OperatorsStatement::vouch(Statement::VOUCHED, bytes))
+            .map(|bytes| {
+                OperatorsStatement::endorsement_digest(MemberStatement::ENDORSEMENT_LABEL, bytes)
+            })
             .collect();
         let (lineage, number, before) = (view.lineage, view.number + 1, view.operators);
         OperatorsStatement { lineage, number, before, after, vouched }
@@ -40,7 +42,7 @@ impl Cluster {
         let done = self
             .leader()
             .operators
-            .rotate(&mut self.invocation(Action::RotateOperators), bytes, &signatures)
+            .rotate(&mut self.request_context(Action::RotateOperators), bytes, &signatures)
             .await;
         done.map(|_| ())
     }
@@ -51,10 +53,10 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn operators_hand_over_and_pins_move_along_signed_links_only() {
-    let mut cluster = Cluster::of_one().await;
+async fn operator_keys_change_only_through_signed_rotations() {
+    let mut cluster = TestCluster::single_node().await;
     cluster.admit("n2").await;
-    cluster.until("both vote and hold one epoch", |cluster| cluster.at_rest(2)).await;
+    cluster.wait_until("both vote and hold one epoch", |cluster| cluster.is_steady(2)).await;
     let old_token = cluster.join_token().await;
     let first = OperatorKey::from_pem(&cluster.operator.to_pem()).unwrap();
     let [a, b, c]: [OperatorKey; 3] = std::array::from_fn(|_| OperatorKey::generate().unwrap());
@@ -73,7 +75,7 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
     assert!(matches!(refused, Err(Error::WrongState(_))), "{refused:?}");
     assert_eq!(cluster.pinned_number(), [0, 0]);
     cluster.hand_over(&statement, &[&first, &a, &b, &c]).await.unwrap();
-    cluster.until("both follow", |cluster| cluster.pinned_number() == [1, 1]).await;
+    cluster.wait_until("both follow", |cluster| cluster.pinned_number() == [1, 1]).await;
 
     // The old operator key's existing signatures stay valid, but it cannot sign for new members.
     let leader = cluster.leader();
@@ -83,7 +85,7 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
         assert!(member.verified(&pinned).is_ok(), "{}", member.name);
     }
     let late = test_members::member(
-        &Statement { lineage: pinned.lineage, ..test_members::statement(9) },
+        &MemberStatement { lineage: pinned.lineage, ..test_members::statement(9) },
         &[&first],
     );
     assert!(late.verified(&pinned).is_err());
@@ -93,15 +95,15 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
     for (name, token) in [("n3", old_token), ("n4", cluster.join_token().await)] {
         let slot = open_slot(cluster.dir.path(), name);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let me = newcomer(name, &listener);
-        let deadline = Instant::now() + PATIENCE;
+        let me = joining_node(name, &listener);
+        let deadline = Instant::now() + TEST_TIMEOUT;
         let addresses = cluster.addresses();
         let asked = async {
             let join = loop {
                 let joins = cluster
                     .leader()
                     .approvals
-                    .list(&mut cluster.invocation(Action::ListJoins))
+                    .list(&mut cluster.request_context(Action::ListJoins))
                     .await
                     .unwrap()
                     .value;
@@ -112,7 +114,7 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
             };
             let bytes = join.statement.to_bytes();
             let (leader, mut invocation) =
-                (cluster.leader(), cluster.invocation(Action::ApproveJoin));
+                (cluster.leader(), cluster.request_context(Action::ApproveJoin));
             let one = a.sign(MEMBER, &bytes).to_vec();
             let few =
                 leader.approvals.approve(&mut invocation, join.node, bytes.clone(), &one).await;
@@ -120,7 +122,7 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
             let both = [a.sign(MEMBER, &bytes), c.sign(MEMBER, &bytes)].concat();
             leader
                 .approvals
-                .approve(&mut cluster.invocation(Action::ApproveJoin), join.node, bytes, &both)
+                .approve(&mut cluster.request_context(Action::ApproveJoin), join.node, bytes, &both)
                 .await
                 .unwrap();
         };

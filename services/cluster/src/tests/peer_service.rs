@@ -6,20 +6,20 @@ use std::sync::Mutex;
 use super::*;
 
 /// Routes peer requests to Raft or the cluster services, subject to injected faults.
-pub(super) struct Mounted {
-    pub(super) handler: Handler,
-    pub(super) answering: Answering,
+pub(super) struct TestPeerService {
+    pub(super) handler: RaftHandler,
+    pub(super) answering: PeerHandler,
     /// If set, the node handles Raft traffic but rejects other RPCs from members.
-    pub(super) is_deaf: Arc<AtomicBool>,
-    pub(super) unheard: Arc<Unheard>,
+    pub(super) is_raft_only: Arc<AtomicBool>,
+    pub(super) cut_links: Arc<CutLinks>,
 }
 
 /// How long a call hangs on a link that drops all traffic. Callers time out before this.
-const SILENCE: Duration = Duration::from_secs(5);
+const HANG_DURATION: Duration = Duration::from_secs(5);
 
 /// The members whose links to this node are cut, with the public keys that identify them.
 #[derive(Default)]
-pub(super) struct Unheard {
+pub(super) struct CutLinks {
     nodes: Mutex<BTreeMap<NodeId, Vec<Vec<u8>>>>,
     /// Whether calls over a cut link hang instead of failing immediately.
     is_silent: AtomicBool,
@@ -28,49 +28,51 @@ pub(super) struct Unheard {
     pub(super) stopped: CancellationToken,
 }
 
-impl Unheard {
+impl CutLinks {
     pub(super) fn set(&self, nodes: impl Iterator<Item = (NodeId, Vec<Vec<u8>>)>, is_silent: bool) {
         *self.nodes.lock().unwrap() = nodes.collect();
         self.is_silent.store(is_silent, Ordering::Relaxed);
     }
 
-    async fn hears(&self, caller: Caller) -> Result<(), Refusal> {
+    async fn check_link(&self, caller: PeerCaller) -> Result<(), PeerRejection> {
         let is_cut = {
             let nodes = self.nodes.lock().unwrap();
             match caller {
-                Caller::Member(node) => nodes.contains_key(&NodeId(node)),
-                Caller::Stranger { spki } => nodes.values().any(|keys| keys.contains(&spki)),
+                PeerCaller::Member(node) => nodes.contains_key(&NodeId(node)),
+                PeerCaller::NonMember { spki } => nodes.values().any(|keys| keys.contains(&spki)),
             }
         };
         if !is_cut {
             return Ok(());
         }
         if self.is_silent.load(Ordering::Relaxed) {
-            self.stopped.run_until_cancelled(tokio::time::sleep(SILENCE)).await;
+            self.stopped.run_until_cancelled(tokio::time::sleep(HANG_DURATION)).await;
         }
-        Err(Refusal::Unavailable("as if the link were cut".into()))
+        Err(PeerRejection::Unavailable("as if the link were cut".into()))
     }
 }
 
-impl transport::Service for Mounted {
+impl transport::Service for TestPeerService {
     fn call(
         &self,
-        from: Caller,
-        lane: Lane,
+        from: PeerCaller,
+        lane: Channel,
         request: Bytes,
-    ) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         Box::pin(async move {
-            self.unheard.hears(from.clone()).await?;
+            self.cut_links.check_link(from.clone()).await?;
             match (lane, from) {
-                (Lane::Raft, from) => self.handler.call(from, lane, request).await,
-                (Lane::Forward, _) if self.is_deaf.load(Ordering::Relaxed) => {
-                    Err(Refusal::Unavailable("as if its slot were away".into()))
+                (Channel::Raft, from) => self.handler.call(from, lane, request).await,
+                (Channel::Forward, _) if self.is_raft_only.load(Ordering::Relaxed) => {
+                    Err(PeerRejection::Unavailable("as if its slot were away".into()))
                 }
-                (Lane::Forward, Caller::Member(node)) => {
-                    self.answering.member(NodeId(node), &request).await.map(Bytes::from)
+                (Channel::Forward, PeerCaller::Member(node)) => {
+                    self.answering.handle_member(NodeId(node), &request).await.map(Bytes::from)
                 }
-                (Lane::Join, from) => self.answering.join(from, &request).await.map(Bytes::from),
-                _ => Err(Refusal::Denied("no".into())),
+                (Channel::Join, from) => {
+                    self.answering.handle_join(from, &request).await.map(Bytes::from)
+                }
+                _ => Err(PeerRejection::Denied("no".into())),
             }
         })
     }
@@ -79,10 +81,10 @@ impl transport::Service for Mounted {
         &self,
         from: transport::NodeId,
         header: Bytes,
-        body: Incoming,
-    ) -> BoxFuture<'_, Result<Bytes, Refusal>> {
+        body: UploadBody,
+    ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         Box::pin(async move {
-            self.unheard.hears(Caller::Member(from)).await?;
+            self.cut_links.check_link(PeerCaller::Member(from)).await?;
             self.handler.receive(from, header, body).await
         })
     }

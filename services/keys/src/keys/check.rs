@@ -1,7 +1,7 @@
 //! Validation of request fields.
 
 use crypto::CryptoError;
-use model::{Key, LifePatch, Records, view};
+use model::{Key, LifecyclePatch, Records, view};
 use model_types::limits::{BATCH_MAX, DESCRIPTION_MAX};
 use model_types::text::is_plain;
 use model_types::{Algorithm, Label, Purpose, Scheme, Span};
@@ -36,7 +36,7 @@ pub(super) fn purpose(algorithm: Algorithm, purpose: Purpose) -> Result<(), Erro
 pub(super) fn rotation(
     records: &impl Records,
     period: Option<Span>,
-    life: &LifePatch,
+    life: &LifecyclePatch,
 ) -> Result<(), Error> {
     if life.retire_after.value() == Some(Span(0)) {
         return Err(Error::invalid_field(
@@ -95,12 +95,13 @@ pub(super) fn over_limit(field: &str, max: usize, message: String) -> Error {
 pub(super) fn one_of<T: Copy + PartialEq + std::fmt::Display>(
     field: &str,
     key: &Key,
-    has: &[T],
-    asked: Option<T>,
+    supported: &[T],
+    requested: Option<T>,
 ) -> Result<T, Error> {
-    let found = has.iter().copied().find(|it| asked.is_none_or(|asked| asked == *it));
+    let found =
+        supported.iter().copied().find(|it| requested.is_none_or(|requested| requested == *it));
     found.ok_or_else(|| {
-        let all: Vec<_> = has.iter().map(T::to_string).collect();
+        let all: Vec<_> = supported.iter().map(T::to_string).collect();
         let all = if all.is_empty() { "none".into() } else { all.join(", ") };
         Error::UnsupportedForKey(format!(
             "`{field}`: for this operation, {} supports {all}",
@@ -112,22 +113,22 @@ pub(super) fn one_of<T: Copy + PartialEq + std::fmt::Display>(
 /// Selects the RSA encryption scheme. Returns `None` for a symmetric key.
 pub(super) fn encryption_scheme(
     key: &Key,
-    asked: Option<Scheme>,
+    requested: Option<Scheme>,
     aad: &[u8],
 ) -> Result<Option<Scheme>, Error> {
-    let has = key.algorithm.encryption_schemes();
-    if has.is_empty() && asked.is_none() {
+    let supported = key.algorithm.encryption_schemes();
+    if supported.is_empty() && requested.is_none() {
         return Ok(None);
     }
-    if !has.is_empty() && !aad.is_empty() {
+    if !supported.is_empty() && !aad.is_empty() {
         return Err(Error::UnsupportedForKey("`aad` must be empty for RSA keys".into()));
     }
-    one_of("scheme", key, has, asked).map(Some)
+    one_of("scheme", key, supported, requested).map(Some)
 }
 
 /// Reports input that is too long for the key as the caller's error, and any other failure as
 /// internal.
-pub(super) fn failed(error: CryptoError) -> Error {
+pub(super) fn crypto_error(error: CryptoError) -> Error {
     if matches!(error, CryptoError::TooLong { .. }) {
         Error::Invalid(error.to_string().into())
     } else {

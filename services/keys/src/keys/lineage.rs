@@ -4,13 +4,13 @@
 
 use crypto::SecretBytes;
 use crypto::key::Key;
-use model::{LIFE_FORMAT, Reject, view};
+use model::{LIFECYCLE_FORMAT, Reject, view};
 use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose};
 use pipeline::{CreateSystemKey, Error, active_epoch, state_format};
 use tokio::time::Instant;
-use wrapping::{Bound, internal};
+use wrapping::{KeyBinding, internal};
 
-use super::{Keys, NewKey};
+use super::{KeyService, NewKey};
 
 const NAME: &str = "lineage";
 
@@ -41,21 +41,23 @@ impl LineageKey {
     }
 }
 
-impl Keys {
+impl KeyService {
     /// Creates the lineage key if it is missing. This is done early, because a cluster backup must
     /// contain the key to decrypt key backups that are made later.
-    pub(super) async fn make_lineage_key(&self, until: Instant) -> Result<(), Error> {
+    pub(super) async fn ensure_lineage_key(&self, until: Instant) -> Result<(), Error> {
         let missing = self.local.read(|view| {
-            let is_known = state_format(view)? >= LIFE_FORMAT;
+            let is_known = state_format(view)? >= LIFECYCLE_FORMAT;
             let is_missing = is_known && view::key(view, &Namespace::system(), NAME)?.is_none();
             is_missing.then(|| active_epoch(view)).transpose()
         })?;
         let Some(epoch) = missing else { return Ok(()) };
         let name = KeyName::new(NAME).expect("it fits the rule");
         let plain = NewKey::plain(name, Algorithm::HmacSha256, Purpose::Derive);
-        let (new, id) =
-            (NewKey { deletion_protection: true, ..plain }, KeyId(self.local.seams().id()?));
-        let key = self.made(&Namespace::system(), id, &new, &epoch, true).await?;
+        let (new, id) = (
+            NewKey { deletion_protection: true, ..plain },
+            KeyId(self.local.environment().random_id()?),
+        );
+        let key = self.build_key(&Namespace::system(), id, &new, &epoch, true).await?;
         match self.system.propose(CreateSystemKey(key), until).await? {
             Ok(_) | Err(Reject::AlreadyExists(_)) => Ok(()),
             Err(reject) => Err(reject.into()),
@@ -63,25 +65,25 @@ impl Keys {
     }
 
     pub(super) async fn lineage_key(&self, until: Instant) -> Result<LineageKey, Error> {
-        self.make_lineage_key(until).await?;
+        self.ensure_lineage_key(until).await?;
         let key = self.local.read(|view| view::key(view, &Namespace::system(), NAME))?;
         let too_old = || {
             Error::WrongState(
                 format!(
-                    "this request needs state format {LIFE_FORMAT}: finish upgrading the cluster"
+                    "this request needs state format {LIFECYCLE_FORMAT}: finish upgrading the cluster"
                 )
                 .into(),
             )
         };
-        Ok(LineageKey(self.open_own(&key.ok_or_else(too_old)?).await?))
+        Ok(LineageKey(self.unwrap_system_key(&key.ok_or_else(too_old)?).await?))
     }
 
     /// Unwraps one of the cluster's internal keys, which needs no caller's permit.
-    pub(super) async fn open_own(&self, key: &model::Key) -> Result<Key, Error> {
+    pub(super) async fn unwrap_system_key(&self, key: &model::Key) -> Result<Key, Error> {
         self.unwrapper.check()?;
-        let held = self.local.read(|view| view::version(view, key.id, key.primary))?;
-        let wrapped = held.and_then(|held| held.wrapped).ok_or(Error::Cryptographic)?;
-        let bound = Bound::of(self.local.lineage(), key, key.primary);
-        Ok(Key::new(key.algorithm, self.unwrapper.unwrap(&bound, &wrapped).await?))
+        let stored = self.local.read(|view| view::version(view, key.id, key.primary))?;
+        let wrapped = stored.and_then(|stored| stored.wrapped).ok_or(Error::Cryptographic)?;
+        let binding = KeyBinding::for_version(self.local.lineage(), key, key.primary);
+        Ok(Key::new(key.algorithm, self.unwrapper.unwrap(&binding, &wrapped).await?))
     }
 }

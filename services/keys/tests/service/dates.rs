@@ -3,18 +3,18 @@
 use std::sync::Mutex;
 
 use gateway::NewKey;
-use model::{Edit, LifePatch};
+use model::{Edit, LifecyclePatch};
 use model_types::{Operation, Span, State, Time};
 use service_fixture::{Outcome, new_key};
 
 use crate::support::{HOUR, KeyRequests, start_node};
 
-fn dates([activate, deactivate, expire]: [Time; 3]) -> LifePatch {
-    LifePatch {
+fn dates([activate, deactivate, expire]: [Time; 3]) -> LifecyclePatch {
+    LifecyclePatch {
         activate_at: Edit::Set(activate),
         deactivate_at: Edit::Set(deactivate),
         expires_at: Edit::Set(expire),
-        ..LifePatch::default()
+        ..LifecyclePatch::default()
     }
 }
 
@@ -85,7 +85,7 @@ fn no_use_is_recorded_outside_the_dates_while_the_clock_moves() {
 fn an_expiry_date_can_only_be_postponed_or_removed() {
     let node = start_node();
     let root = node.root();
-    let expiry = |expires_at| LifePatch { expires_at, ..LifePatch::default() };
+    let expiry = |expires_at| LifecyclePatch { expires_at, ..LifecyclePatch::default() };
     let in_hours = |hours| expiry(Edit::Set(node.now().plus(Span::from_hours(hours))));
     root.create_with("k", in_hours(48)).unwrap();
     root.update("k", in_hours(47)).assert_code("invalid_argument");
@@ -100,12 +100,15 @@ fn an_expiry_date_can_only_be_postponed_or_removed() {
 fn a_key_with_deletion_protection_is_disabled_when_it_expires() {
     let node = start_node();
     let root = node.root();
-    let life = LifePatch { expires_at: Edit::Set(node.now().plus(HOUR)), ..LifePatch::default() };
+    let life = LifecyclePatch {
+        expires_at: Edit::Set(node.now().plus(HOUR)),
+        ..LifecyclePatch::default()
+    };
     root.create_key(NewKey { deletion_protection: true, life, ..new_key("k") }).unwrap();
     let ciphertext = root.encrypt("k").unwrap().bytes;
     node.advance(HOUR);
     let key = root.show_key("k").unwrap().key;
-    assert_eq!((key.state.word(), key.life.expires_at), (State::Disabled, None));
+    assert_eq!((key.state.kind(), key.life.expires_at), (State::Disabled, None));
     root.transition("k", Operation::Enable).unwrap();
     root.decrypt("k", &ciphertext).unwrap();
 }

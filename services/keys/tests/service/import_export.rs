@@ -1,10 +1,12 @@
 //! How key material enters and leaves the cluster: import, export and key backups.
 
 use crypto::seal::seal;
-use gateway::{ExportItem, ImportItem, NewKey, Recipient, Secret, SeenKey, Used, requests};
+use gateway::{
+    ExportItem, ImportItem, KeyDetails, NewKey, OperationResult, Recipient, SecretOutput, requests,
+};
 use model_types::TokenRole::{Admin, User};
 use model_types::{Algorithm, Export, Operation, Origin, Purpose, Scheme, Span, State, Version};
-use pipeline::{Error, Place};
+use pipeline::{Error, RequestTarget};
 use service_fixture::{Caller, Outcome, TestNode, key_name, new_key, plaintext_of};
 
 use crate::support::{DAY, HOUR, KeyRequests, start_node};
@@ -17,7 +19,7 @@ fn exporter(node: &TestNode) -> Caller<'_> {
     let text = format!(
         r#"permit(principal == Token::"{id}", action in Action::"export_keys", resource);"#
     );
-    admin.put_policy(Place::Namespace, "export", &text).unwrap();
+    admin.put_policy(RequestTarget::Namespace, "export", &text).unwrap();
     exporter
 }
 
@@ -37,7 +39,7 @@ fn prepare_import(root: &Caller<'_>, material: &[u8]) -> requests::ImportKey {
     requests::ImportKey { name: key_name("k"), item }
 }
 
-fn import(root: &Caller<'_>, material: &[u8]) -> Result<SeenKey, Error> {
+fn import(root: &Caller<'_>, material: &[u8]) -> Result<KeyDetails, Error> {
     root.send(&prepare_import(root, material)).map(|imported| imported.value)
 }
 
@@ -54,7 +56,7 @@ fn an_external_key_is_usable_after_an_import_and_gets_versions_only_by_import() 
     assert_eq!(root.state("k"), State::PendingImport);
     root.encrypt("k").assert_code("wrong_state");
     import(&root, &[1; 31]).assert_code("cryptographic_failure");
-    assert_eq!(import(&root, &[1; 32]).unwrap().key.state.word(), State::Enabled);
+    assert_eq!(import(&root, &[1; 32]).unwrap().key.state.kind(), State::Enabled);
     let ciphertext = root.encrypt("k").unwrap().bytes;
 
     root.rotate("k").assert_code("unsupported_for_key");
@@ -138,7 +140,10 @@ fn material_leaves_only_in_the_forms_that_the_export_setting_allows() {
             [plaintext.code(), sealed.code(), wrapped.code(), back_up(recipient()), back_up(None)];
         assert_eq!(codes, expected, "{export}");
         for result in [sealed, wrapped] {
-            assert!(!matches!(result, Ok(Used { secret: Some(Secret::Plain(_)), .. })));
+            assert!(!matches!(
+                result,
+                Ok(OperationResult { secret: Some(SecretOutput::Plain(_)), .. })
+            ));
         }
     }
     let entries = root.audit_entries();

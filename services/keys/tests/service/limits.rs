@@ -1,7 +1,7 @@
 //! Usage counters, and the limits that depend on them.
 
 use gateway::{EncryptItem, requests};
-use model::{Edit, LifePatch};
+use model::{Edit, LifecyclePatch};
 use model_types::{Operation, Span};
 use pipeline::Error;
 use service_fixture::{Outcome, encrypt_item, for_each_seed, key_name, secret};
@@ -15,10 +15,10 @@ fn a_batch_is_served_whole_exactly_if_it_fits_both_limits() {
     for_each_seed(10, &|random| {
         let name = format!("k{}", random.seed());
         let (uses_max, bytes_max) = (5 + random.below(15), 20 + random.below(60));
-        let life = LifePatch {
+        let life = LifecyclePatch {
             uses_max: Edit::Set(uses_max),
             bytes_max: Edit::Set(bytes_max),
-            ..LifePatch::default()
+            ..LifecyclePatch::default()
         };
         root.create_with(&name, life).unwrap();
         let (mut uses, mut bytes) = (0, 0);
@@ -52,7 +52,7 @@ fn a_batch_is_served_whole_exactly_if_it_fits_both_limits() {
 fn concurrent_callers_stop_exactly_at_the_limit_and_can_still_decrypt() {
     let node = start_node();
     let root = node.root();
-    let limit = |uses| LifePatch { uses_max: Edit::Set(uses), ..LifePatch::default() };
+    let limit = |uses| LifecyclePatch { uses_max: Edit::Set(uses), ..LifecyclePatch::default() };
     root.create_with("k", limit(50)).unwrap();
     let results = std::thread::scope(|scope| {
         let callers = [(); 8].map(|()| scope.spawn(|| [(); 10].map(|()| root.encrypt("k"))));
@@ -74,7 +74,8 @@ fn concurrent_callers_stop_exactly_at_the_limit_and_can_still_decrypt() {
 fn a_recently_used_key_is_destroyed_only_with_force() {
     let node = start_node();
     let root = node.root();
-    let life = LifePatch { destruction_unused_for: Edit::Set(HOUR), ..LifePatch::default() };
+    let life =
+        LifecyclePatch { destruction_unused_for: Edit::Set(HOUR), ..LifecyclePatch::default() };
     for name in ["waited", "forced"] {
         root.create_with(name, life).unwrap();
         root.encrypt(name).unwrap();

@@ -1,7 +1,7 @@
 //! Rotation on request and on schedule, and what older versions may still do.
 
 use gateway::{DecryptItem, NewKey, ReencryptItem, requests};
-use model::{Edit, LifePatch};
+use model::{Edit, LifecyclePatch};
 use model_types::{Operation, Span, State, Version};
 use service_fixture::{Caller, Outcome, for_each_seed, key_name, new_key, single, wait_until};
 
@@ -48,7 +48,7 @@ fn the_primary_version_encrypts_and_every_allowed_version_decrypts() {
             let expected = |index: usize| {
                 if versions[index].1 { Ok(number(index)) } else { Err("wrong_state") }
             };
-            let version_of = |result: Result<gateway::Used, _>| {
+            let version_of = |result: Result<gateway::OperationResult, _>| {
                 let code = result.code();
                 result.map(|used| used.version).map_err(|_| code)
             };
@@ -71,8 +71,11 @@ fn reencryption_keeps_data_readable_when_decrypt_from_is_raised() {
     let items = vec![ReencryptItem { from, to_key: None, to_aad: None }];
     let new = single(root.send(&requests::Reencrypt { name: key_name("k"), items })).unwrap().bytes;
 
-    root.update("k", LifePatch { decrypt_from: Edit::Set(Version(2)), ..LifePatch::default() })
-        .unwrap();
+    root.update(
+        "k",
+        LifecyclePatch { decrypt_from: Edit::Set(Version(2)), ..LifecyclePatch::default() },
+    )
+    .unwrap();
     root.decrypt("k", &old).assert_code("wrong_state");
     assert_eq!(root.decrypt("k", &new).unwrap().version, Version(2));
 }
@@ -107,7 +110,7 @@ fn an_enabled_key_is_rotated_once_when_its_period_has_passed() {
 fn a_replaced_version_is_disabled_once_after_retire_after() {
     let node = start_node();
     let root = node.root();
-    let life = LifePatch { retire_after: Edit::Set(HOUR), ..LifePatch::default() };
+    let life = LifecyclePatch { retire_after: Edit::Set(HOUR), ..LifecyclePatch::default() };
     root.create_key(NewKey { rotation_period: Some(DAY), life, ..new_key("k") }).unwrap();
     node.advance(HOUR);
     root.rotate("k").unwrap();

@@ -1,7 +1,7 @@
 //! Versions that are published before they sign, and signing with a chosen version.
 
 use gateway::{NewKey, SignItem, requests};
-use model::{Edit, LifePatch};
+use model::{Edit, LifecyclePatch};
 use model_types::{Algorithm, Label, Operation, Purpose, Span, State, Version};
 use service_fixture::{Caller, Outcome, key_name, new_key, wait_until};
 
@@ -44,7 +44,10 @@ fn a_scheduled_rotation_publishes_first_and_retires_from_the_promotion() {
     let root = node.root();
     // `retire_after` exceeds the rotation period, to check that the second rotation does not
     // postpone retiring version 1.
-    let life = LifePatch { retire_after: Edit::Set(Span(DAY.0 + HOUR.0)), ..LifePatch::default() };
+    let life = LifecyclePatch {
+        retire_after: Edit::Set(Span(DAY.0 + HOUR.0)),
+        ..LifecyclePatch::default()
+    };
     root.create_key(NewKey { rotation_period: Some(DAY), life, ..published_key() }).unwrap();
     let lead = Span(9 * 60_000);
     for next in [2, 3] {

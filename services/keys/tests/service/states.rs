@@ -1,12 +1,12 @@
 //! Requests in every state get the result that the table in `model_types::lifecycle` specifies.
 
 use gateway::{ClusterSettingsPatch, NewKey, requests};
-use model::{Edit, KeyPatch, KeySettingsPatch, LifePatch};
+use model::{Edit, KeyPatch, KeySettingsPatch, LifecyclePatch};
 use model_types::Operation::{
     self, Activate, CancelDestruction, Compromise, Deactivate, Disable, Enable, Process, Protect,
     Rotate, ScheduleDestruction, ShowPublicKey, Suspend,
 };
-use model_types::{Algorithm, Origin, Purpose, Rule, Span, State};
+use model_types::{Algorithm, Origin, Purpose, Span, State, StateRule};
 use service_fixture::{Caller, Outcome, TestNode, for_each_seed, key_name, new_key};
 
 use crate::support::{DAY, KeyRequests, start_node};
@@ -26,14 +26,19 @@ const TRANSITIONS: [Operation; 8] = [
 /// The expected result of an operation, which succeeds only if all of `states` allow it.
 fn expected(states: &[State], operation: Operation, accepts_compromised: bool) -> &'static str {
     let allows = |state: &State| match state.rule(operation) {
-        Rule::Allowed => true,
-        Rule::IfAccepted => accepts_compromised,
-        Rule::Refused => false,
+        StateRule::Allowed => true,
+        StateRule::IfAccepted => accepts_compromised,
+        StateRule::Denied => false,
     };
     if states.iter().all(allows) { "ok" } else { "wrong_state" }
 }
 
-fn check_uses(root: &Caller<'_>, key: &model::Key, protected: &gateway::Used, states: &[State]) {
+fn check_uses(
+    root: &Caller<'_>,
+    key: &model::Key,
+    protected: &gateway::OperationResult,
+    states: &[State],
+) {
     let case = format!("{} in {states:?}", key.name);
     assert_eq!(protect(root, key).code(), expected(states, Protect, false), "{case}");
     for accepts in [false, true] {
@@ -139,7 +144,7 @@ fn every_transition_in_every_state_follows_the_table() {
         create_in_state(&node, name, state);
         assert_eq!(root.encrypt(name).code(), expected(&[state], Protect, false), "{state}");
         assert_eq!(root.rotate(name).is_ok(), state.allows(Rotate), "{state}");
-        let life = LifePatch { uses_max: Edit::Set(9), ..LifePatch::default() };
+        let life = LifecyclePatch { uses_max: Edit::Set(9), ..LifecyclePatch::default() };
         assert_eq!(root.update(name, life).code(), expected(&[state], Operation::Update, false));
     }
 }
@@ -178,7 +183,7 @@ fn destruction_waits_for_its_delay_and_respects_deletion_protection() {
     root.send(&requests::UpdateKey {
         name: key_name("k"),
         patch,
-        life: LifePatch::default(),
+        life: LifecyclePatch::default(),
         accept_exposure: None,
     })
     .unwrap();

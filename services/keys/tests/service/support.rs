@@ -1,7 +1,7 @@
 //! Shorthands for the requests of the key service.
 
-use gateway::{NewKey, Report, SeenKey, requests};
-use model::{KeyPatch, LifePatch};
+use gateway::{CompromiseReport, KeyDetails, NewKey, requests};
+use model::{KeyPatch, LifecyclePatch};
 use model_types::{Operation, Span, State, Version};
 use pipeline::Error;
 use service_fixture::{Caller, TestNode, first_page, key_name, new_key};
@@ -17,8 +17,8 @@ pub(crate) fn start_node() -> TestNode {
 }
 
 pub(crate) trait KeyRequests {
-    fn create_with(&self, key: &str, life: LifePatch) -> Result<SeenKey, Error>;
-    fn update(&self, key: &str, life: LifePatch) -> Result<SeenKey, Error>;
+    fn create_with(&self, key: &str, life: LifecyclePatch) -> Result<KeyDetails, Error>;
+    fn update(&self, key: &str, life: LifecyclePatch) -> Result<KeyDetails, Error>;
     fn state(&self, key: &str) -> State;
     fn version_states(&self, key: &str) -> Vec<State>;
     /// Requests a change of the key's state, and returns the new state.
@@ -33,11 +33,11 @@ pub(crate) trait KeyRequests {
 }
 
 impl KeyRequests for Caller<'_> {
-    fn create_with(&self, key: &str, life: LifePatch) -> Result<SeenKey, Error> {
+    fn create_with(&self, key: &str, life: LifecyclePatch) -> Result<KeyDetails, Error> {
         self.create_key(NewKey { life, ..new_key(key) })
     }
 
-    fn update(&self, key: &str, life: LifePatch) -> Result<SeenKey, Error> {
+    fn update(&self, key: &str, life: LifecyclePatch) -> Result<KeyDetails, Error> {
         let request = requests::UpdateKey {
             name: key_name(key),
             patch: KeyPatch::default(),
@@ -48,12 +48,12 @@ impl KeyRequests for Caller<'_> {
     }
 
     fn state(&self, key: &str) -> State {
-        self.show_key(key).unwrap().key.state.word()
+        self.show_key(key).unwrap().key.state.kind()
     }
 
     fn version_states(&self, key: &str) -> Vec<State> {
         let request = requests::ListVersions { name: key_name(key), page: first_page(100) };
-        self.send(&request).unwrap().value.0.iter().map(|it| it.version.state.word()).collect()
+        self.send(&request).unwrap().value.0.iter().map(|it| it.version.state.kind()).collect()
     }
 
     fn transition(&self, key: &str, operation: Operation) -> Result<State, Error> {
@@ -78,7 +78,7 @@ impl KeyRequests for Caller<'_> {
             | Operation::Maintain
             | Operation::Update => panic!("{operation} is not a transition"),
         };
-        changed.map(|changed| changed.value.key.state.word())
+        changed.map(|changed| changed.value.key.state.kind())
     }
 
     fn transition_version(
@@ -116,10 +116,10 @@ impl KeyRequests for Caller<'_> {
             | Operation::Maintain
             | Operation::Update => panic!("{operation} is not a transition"),
         };
-        changed.map(|changed| changed.value.version.state.word())
+        changed.map(|changed| changed.value.version.state.kind())
     }
 }
 
-fn report() -> Report {
-    Report { reason: "leaked".into(), occurred_at: None }
+fn report() -> CompromiseReport {
+    CompromiseReport { reason: "leaked".into(), occurred_at: None }
 }

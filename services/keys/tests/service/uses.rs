@@ -2,15 +2,15 @@
 
 use crypto::key::Key;
 use gateway::{
-    AgreeItem, DecapsulateItem, DecryptItem, DeriveItem, MacItem, SignItem, Signable, UnwrapItem,
-    Used, VerifyItem, VerifyMacItem, WrapItem, requests,
+    AgreeItem, DecapsulateItem, DecryptItem, DeriveItem, MacItem, OperationResult, SignItem,
+    Signable, UnwrapItem, VerifyItem, VerifyMacItem, WrapItem, requests,
 };
 use model_types::Purpose;
 use pipeline::Error;
 use service_fixture::{Caller, PLAINTEXT, plaintext_of, secret, single};
 
 /// Encrypts, signs or otherwise uses the key's primary version, according to the key's purpose.
-pub(crate) fn protect(caller: &Caller<'_>, key: &model::Key) -> Result<Used, Error> {
+pub(crate) fn protect(caller: &Caller<'_>, key: &model::Key) -> Result<OperationResult, Error> {
     let name = key.name.clone();
     match key.purpose {
         Purpose::EncryptDecrypt | Purpose::SignAndEncrypt => caller.encrypt(name.as_str()),
@@ -43,12 +43,13 @@ pub(crate) fn protect(caller: &Caller<'_>, key: &model::Key) -> Result<Used, Err
 pub(crate) fn process(
     caller: &Caller<'_>,
     key: &model::Key,
-    protected: &Used,
+    protected: &OperationResult,
     accept_compromised: bool,
-) -> Option<Result<Used, Error>> {
+) -> Option<Result<OperationResult, Error>> {
     let (name, bytes, version) = (key.name.clone(), protected.bytes.clone(), None);
-    let is_valid = |used: &Used| assert!(!used.is_invalid, "{}", key.name);
-    let is_plaintext = |used: &Used| assert_eq!(plaintext_of(used), PLAINTEXT, "{}", key.name);
+    let is_valid = |used: &OperationResult| assert!(!used.is_invalid, "{}", key.name);
+    let is_plaintext =
+        |used: &OperationResult| assert_eq!(plaintext_of(used), PLAINTEXT, "{}", key.name);
     Some(match key.purpose {
         Purpose::EncryptDecrypt | Purpose::SignAndEncrypt => {
             let item =

@@ -7,7 +7,7 @@ pub(super) struct Line {
     pub(super) operation: &'static str,
     /// The expected access for each of the five roles, then for a caller permitted by a policy.
     cells: [&'static str; 6],
-    pub(super) needs: Needs,
+    pub(super) needs: Requirement,
     pub(super) stops_when_frozen: bool,
     pub(super) thing: &'static str,
     pub(super) exists: &'static str,
@@ -16,7 +16,7 @@ pub(super) struct Line {
 }
 
 #[derive(Debug, Eq, PartialEq)]
-pub(super) enum Needs {
+pub(super) enum Requirement {
     Nothing,
     Credential,
     Rights(Vec<&'static str>),
@@ -24,7 +24,7 @@ pub(super) enum Needs {
 
 /// The scope of a caller's role or policy, in the order of the three marks in a `matrix.txt` cell.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Place {
+pub(super) enum GrantScope {
     Own,
     Other,
     Cluster,
@@ -48,10 +48,10 @@ impl Line {
         let is_cell = |cell: &&str| cell.len() == 3 && cell.chars().all(|it| "+.".contains(it));
         assert!(cells.iter().all(is_cell), "{line}");
         let needs = match word() {
-            "public" => Needs::Nothing,
-            "known" => Needs::Credential,
-            "=" => Needs::Rights(vec![operation]),
-            rights => Needs::Rights(rights.split(',').collect()),
+            "public" => Requirement::Nothing,
+            "known" => Requirement::Credential,
+            "=" => Requirement::Rights(vec![operation]),
+            rights => Requirement::Rights(rights.split(',').collect()),
         };
         let (frozen, thing, exists, absent) = (word(), word(), word(), word());
         assert!(["stops", "goes", "-"].contains(&frozen), "{line}");
@@ -65,14 +65,14 @@ impl Line {
 
     /// Whether the operation is allowed. `column` is an index into `ROLES`, or 5 for a caller
     /// permitted by a policy.
-    pub(super) fn permits(&self, column: usize, place: Place) -> bool {
+    pub(super) fn permits(&self, column: usize, place: GrantScope) -> bool {
         self.cells[column].as_bytes()[place as usize] == b'+'
     }
 
     /// Returns the roles that permit this operation.
     pub(super) fn roles(&self) -> Vec<&'static str> {
         let columns = ROLES.into_iter().enumerate();
-        let permitted = columns.filter(|(column, _)| self.permits(*column, Place::Cluster));
+        let permitted = columns.filter(|(column, _)| self.permits(*column, GrantScope::Cluster));
         permitted.map(|(_, role)| role).collect()
     }
 }

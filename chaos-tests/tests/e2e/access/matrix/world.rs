@@ -7,50 +7,50 @@ use chaos_tests::issuer::{Provider, Signer, sha256};
 use serde_json::{Value, json};
 use wire::Time;
 
-use crate::e2e::support::audit::{eventually, typed};
-use crate::e2e::support::callers::{CLUSTER, Person, ROLES, statement, text, within};
+use crate::e2e::support::audit::{eventually, run_cli};
+use crate::e2e::support::callers::{CLUSTER, ROLES, TestCaller, scope_path, statement, text};
 use crate::e2e::support::keys::{HELLO, now_ms};
 
-type Things = BTreeMap<&'static str, Value>;
+type Resources = BTreeMap<&'static str, Value>;
 
-pub(super) struct World {
-    pub(super) root: Person,
+pub(super) struct MatrixFixture {
+    pub(super) root: TestCaller,
     /// Callers without a valid credential, each with a description of the problem.
-    pub(super) strangers: [(&'static str, Person); 4],
-    pub(super) without_rights: Person,
+    pub(super) unauthenticated: [(&'static str, TestCaller); 4],
+    pub(super) without_rights: TestCaller,
     pub(super) default: Tenant,
     pub(super) own: Tenant,
     pub(super) frozen: Tenant,
     /// Callers from an unrelated namespace: one per role, then one permitted by a policy.
-    pub(super) of_other: Vec<Person>,
-    pub(super) of_cluster: Vec<Person>,
+    pub(super) other_namespace_callers: Vec<TestCaller>,
+    pub(super) cluster_callers: Vec<TestCaller>,
     _provider: Provider,
 }
 
 pub(super) struct Tenant {
     pub(super) name: &'static str,
     /// This namespace's callers: one per role, then one permitted by a policy.
-    pub(super) holders: Vec<Person>,
-    pub(super) things: Things,
+    pub(super) holders: Vec<TestCaller>,
+    pub(super) things: Resources,
 }
 
-impl World {
+impl MatrixFixture {
     pub(super) async fn make(cluster: &DevCluster) -> Self {
-        let (root, provider) = (Person::first(cluster), Provider::start().await);
+        let (root, provider) = (TestCaller::root(cluster), Provider::start().await);
         let signer = Signer::es256(&provider.url);
         provider.publish(&[&signer]);
         cluster.permit_export(&cluster.token).await;
-        root.trust("corp", &provider.issuer()).await.ok();
+        root.put_issuer("corp", &provider.issuer()).await.ok();
         let brief = json!({"name": "brief", "ttl": "1s", "roles": ROLES});
-        let expired = root.holding(&root.ask("POST /v1/tokens", brief).await.ok());
-        let revoked = root.bearing(&signer.jwt("gone"), "user:corp/gone");
+        let expired = root.with_token_from(&root.send("POST /v1/tokens", brief).await.ok());
+        let revoked = root.with_bearer(&signer.jwt("gone"), "user:corp/gone");
         for role in ROLES {
             root.bind(CLUSTER, &revoked.principal, role).await.ok();
         }
         revoked.call("GET /v1/cluster").await.ok();
-        root.ask("POST /v1/principals/revoke", json!({"principal": revoked.principal})).await.ok();
+        root.send("POST /v1/principals/revoke", json!({"principal": revoked.principal})).await.ok();
 
-        let shared = things_of_the_cluster(cluster, &root, &signer).await;
+        let shared = cluster_resources(cluster, &root, &signer).await;
         let default = Tenant::make(&root, "default", shared.clone()).await;
         let own = Tenant::make(&root, "own", shared.clone()).await;
         let frozen = Tenant::make(&root, "frozen", shared).await;
@@ -58,12 +58,12 @@ impl World {
         root.namespace("other").await;
         let of_other = holders(&root, "other").await;
         let of_cluster = holders(&root, CLUSTER).await;
-        let has_ended = async || expired.call("GET /v1/cluster").await.word() != "ok";
+        let has_ended = async || expired.call("GET /v1/cluster").await.code() != "ok";
         eventually("the token expires", has_ended).await;
 
         let unknown = format!("sr.{}.{}", "0".repeat(32), "A".repeat(43));
         let strangers = [
-            ("no credential", Person::nobody(cluster)),
+            ("no credential", TestCaller::anonymous(cluster)),
             ("an unknown token", root.with_token(&unknown)),
             ("an expired token", expired),
             ("a revoked principal", revoked),
@@ -71,13 +71,13 @@ impl World {
         let without_rights = root.token("default", &[]).await;
         Self {
             root,
-            strangers,
+            unauthenticated: strangers,
             without_rights,
             default,
             own,
             frozen,
-            of_other,
-            of_cluster,
+            other_namespace_callers: of_other,
+            cluster_callers: of_cluster,
             _provider: provider,
         }
     }
@@ -86,7 +86,7 @@ impl World {
         self.root.call("POST /v1/namespaces/frozen/thaw").await.ok();
         for Tenant { name, things, .. } in [&self.default, &self.own, &self.frozen] {
             self.root
-                .put(&format!("{name}/keys/payments"), "rule", text(&things["text"]))
+                .put_policy(&format!("{name}/keys/payments"), "rule", text(&things["text"]))
                 .await
                 .ok();
         }
@@ -95,37 +95,37 @@ impl World {
 
     /// Rewrites the cluster policy so that the policy-only caller has exactly these permissions.
     pub(super) async fn permit_only(&self, rights: &[&str]) {
-        let holder = &self.of_cluster[ROLES.len()].principal;
+        let holder = &self.cluster_callers[ROLES.len()].principal;
         let permits: Vec<_> = rights.iter().map(|it| statement("permit", holder, it, "")).collect();
-        self.root.put(CLUSTER, "holder", &permits.join("\n")).await.ok();
+        self.root.put_policy(CLUSTER, "holder", &permits.join("\n")).await.ok();
     }
 }
 
 impl Tenant {
-    async fn make(root: &Person, name: &'static str, mut things: Things) -> Self {
+    async fn make(root: &TestCaller, name: &'static str, mut things: Resources) -> Self {
         root.namespace(name).await;
         keys(root, name, &mut things).await;
-        let here = within(name);
-        let token = root.ask(&format!("POST {here}/tokens"), json!({"name": "t", "ttl": "1h"}));
+        let here = scope_path(name);
+        let token = root.send(&format!("POST {here}/tokens"), json!({"name": "t", "ttl": "1h"}));
         things.insert("token", token.await.ok()["id"].take());
         let binding = root.bind(name, "user:corp/ann", "auditor").await;
         things.insert("binding", binding.ok()["id"].take());
         things.insert("leaf", binding.leaf().into());
         root.machine(name, "robot").await;
         things.insert("secret", root.secret(name, "robot").await.ok()["id"].take());
-        root.put(name, "rule", text(&things["text"])).await.ok();
+        root.put_policy(name, "rule", text(&things["text"])).await.ok();
         things.insert("ns", name.into());
         Self { name, holders: holders(root, name).await, things }
     }
 }
 
-async fn holders(root: &Person, scope: &str) -> Vec<Person> {
+async fn holders(root: &TestCaller, scope: &str) -> Vec<TestCaller> {
     let mut holders = Vec::new();
     for role in ROLES {
         if role == "operator" && scope != CLUSTER {
             let refused = root.token(scope, &[]).await;
-            root.mint(scope, &[role]).await.is("invalid_argument");
-            root.bind(scope, &refused.principal, role).await.is("invalid_argument");
+            root.mint(scope, &[role]).await.assert_code("invalid_argument");
+            root.bind(scope, &refused.principal, role).await.assert_code("invalid_argument");
             holders.push(refused);
         } else {
             holders.push(root.token(scope, &[role]).await);
@@ -134,27 +134,27 @@ async fn holders(root: &Person, scope: &str) -> Vec<Person> {
     let by_policy = root.token(scope, &[]).await;
     if scope != CLUSTER {
         let all = format!("permit(principal == {}, action, resource);", by_policy.uid());
-        root.put(scope, "holder", &all).await.ok();
+        root.put_policy(scope, "holder", &all).await.ok();
     }
     holders.push(by_policy);
     holders
 }
 
-async fn things_of_the_cluster(cluster: &DevCluster, root: &Person, signer: &Signer) -> Things {
+async fn cluster_resources(cluster: &DevCluster, root: &TestCaller, signer: &Signer) -> Resources {
     let rule = statement("forbid", "user:corp/ann", "encrypt", "");
-    root.put(CLUSTER, "rule", &rule).await.ok();
+    root.put_policy(CLUSTER, "rule", &rule).await.ok();
     let key = cluster.operator_key.display();
     let kit =
         format!("recovery-kit create --shares 1 --threshold 1 --out kit --operator-key {key}");
-    typed(cluster, &kit, 0);
+    run_cli(cluster, &kit, 0);
     let kits = root.call("GET /v1/cluster/recovery-kits").await.ok();
-    let join = root.ask("POST /v1/cluster/join-tokens", json!({"name": "n9", "ttl": "1h"}));
+    let join = root.send("POST /v1/cluster/join-tokens", json!({"name": "n9", "ttl": "1h"}));
     let sink = json!({"kind": "file", "options": {"path": "kept"}, "filter": {"key": "none"}});
-    Things::from([
+    Resources::from([
         ("node", cluster.nodes[0].id.into()),
         ("kit", kits["recovery_kits"][0]["id"].clone()),
         ("join_token", join.await.ok()["id"].take()),
-        ("sink", root.ask("POST /v1/audit/sinks", sink).await.ok()["id"].take()),
+        ("sink", root.send("POST /v1/audit/sinks", sink).await.ok()["id"].take()),
         ("wide", root.bind(CLUSTER, "user:corp/ann", "auditor").await.ok()["id"].take()),
         ("issuer", "corp".into()),
         ("pasted", json!(Signer::es256("https://new.test").issuer())),
@@ -171,7 +171,7 @@ async fn things_of_the_cluster(cluster: &DevCluster, root: &Person, signer: &Sig
 
 /// Creates a key for each purpose and state that the tested operations need, plus sample outputs
 /// such as ciphertexts.
-async fn keys(root: &Person, namespace: &str, things: &mut Things) {
+async fn keys(root: &TestCaller, namespace: &str, things: &mut Resources) {
     for (name, mut key) in [
         ("payments", json!({"export": "plaintext"})),
         ("signing", json!({"algorithm": "ecdsa-p256"})),
@@ -190,8 +190,8 @@ async fn keys(root: &Person, namespace: &str, things: &mut Things) {
         root.key(namespace, key).await;
         things.insert(name, name.into());
     }
-    let keys = format!("{}/keys", within(namespace));
-    let post = async |path: &str, body| root.ask(&format!("POST {keys}/{path}"), body).await.ok();
+    let keys = format!("{}/keys", scope_path(namespace));
+    let post = async |path: &str, body| root.send(&format!("POST {keys}/{path}"), body).await.ok();
     for path in ["payments/rotate", "disabled/disable", "worn/rotate"] {
         post(path, Value::Null).await;
     }

@@ -3,7 +3,7 @@
 use chaos_tests::issuer::{Authority, Name, Provider, Signer, now};
 use serde_json::{Value, json};
 
-use super::{Desk, blocks, shows};
+use super::{ShellFixture, assert_contains_all, blocks};
 
 const PAGE: &str = include_str!("../../../../../docs/using/issuers.md");
 const GOOGLE_KEYS: &str = "--jwks-url https://www.googleapis.com/oauth2/v3/certs";
@@ -68,46 +68,47 @@ fn tokens() -> [(Value, &'static str, &'static str); 6] {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_of_each_provider_log_in_with_the_documented_settings() {
-    let (desk, provider) = (Desk::new().await, Provider::start().await);
+    let (fixture, provider) = (ShellFixture::new().await, Provider::start().await);
     let signer = Signer::rs256(&provider.url);
     provider.publish(&[&signer]);
     // The keys come from the local provider, so no real one is contacted.
     let local = format!("issuer put --jwks-url {}", provider.jwks_url());
     let script = blocks(PAGE, "sh")[0].replace(GOOGLE_KEYS, "").replace("issuer put", &local);
-    assert!(!desk.admin(&script, 0).await.contains("warning"));
+    assert!(!fixture.admin(&script, 0).await.contains("warning"));
     for (claims, principal, group) in tokens() {
-        desk.write("id.jwt", signer.jwt_with("1", &claims));
-        desk.admin(&format!("strongroom binding create '{group}' --role user"), 0).await;
-        shows(
-            &desk.caller("strongroom login --jwt-file id.jwt; strongroom key list", 0).await,
+        fixture.write("id.jwt", signer.jwt_with("1", &claims));
+        fixture.admin(&format!("strongroom binding create '{group}' --role user"), 0).await;
+        assert_contains_all(
+            &fixture.caller("strongroom login --jwt-file id.jwt; strongroom key list", 0).await,
             &[principal, group],
         );
-        desk.caller("STRONGROOM_TOKEN=$(cat id.jwt) strongroom key list", 0).await;
+        fixture.caller("STRONGROOM_TOKEN=$(cat id.jwt) strongroom key list", 0).await;
     }
-    let published = desk.cluster.client().login_issuers().await.unwrap();
+    let published = fixture.cluster.client().login_issuers().await.unwrap();
     assert!(json!(published).to_string().contains(r#""client_secret":"CLIENT_SECRET""#));
 
-    shows(
-        &desk.admin("strongroom issuer check github --jwt id.jwt", 0).await,
+    assert_contains_all(
+        &fixture.admin("strongroom issuer check github --jwt id.jwt", 0).await,
         &["groups group:github/org/app"],
     );
-    shows(
-        &desk.admin("strongroom issuer check dex --jwt - < id.jwt", 2).await,
+    assert_contains_all(
+        &fixture.admin("strongroom issuer check dex --jwt - < id.jwt", 2).await,
         &[r#"expected "https://dex.example.com""#],
     );
     let ca = Authority::new("Root");
-    desk.write("root.pem", &ca.root_pem);
-    desk.write("app.pem", ca.certificate(&[Name::Common("app")]).chain_pem);
+    fixture.write("root.pem", &ca.root_pem);
+    fixture.write("app.pem", ca.certificate(&[Name::Common("app")]).chain_pem);
     for (from, code, expected) in
         [("uri", 2, "--subject-from is `uri`"), ("cn", 0, "service:pki/app")]
     {
-        desk.admin(
-            &format!("strongroom issuer put pki --roots-file root.pem --subject-from {from}"),
-            0,
-        )
-        .await;
-        shows(
-            &desk.admin("strongroom issuer check pki --certificate app.pem", code).await,
+        fixture
+            .admin(
+                &format!("strongroom issuer put pki --roots-file root.pem --subject-from {from}"),
+                0,
+            )
+            .await;
+        assert_contains_all(
+            &fixture.admin("strongroom issuer check pki --certificate app.pem", code).await,
             &[expected],
         );
     }

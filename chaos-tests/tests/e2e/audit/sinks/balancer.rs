@@ -5,12 +5,12 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, reserve_address};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, reserve_address};
 use chaos_tests::issuer::{Authority, Name};
 use tokio::process::{Child, Command};
 
 use crate::e2e::audit::receivers::{Receivers, leaves};
-use crate::e2e::support::audit::{eventually, typed, uses, with_uses};
+use crate::e2e::support::audit::{encrypt_times, eventually, run_cli, start_with_encrypts};
 
 /// The ways to reach a receiver. When it is down, HAProxy with health checks closes connections at
 /// once; without them it first retries for three seconds.
@@ -74,7 +74,8 @@ async fn set_up_certificates(cluster: &mut DevCluster, folder: &Path) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_outage_is_reported_and_every_record_arrives_afterwards() {
-    let mut cluster = with_uses(&Plan { nodes: 1, ..Plan::default() }, 1).await;
+    let mut cluster =
+        start_with_encrypts(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }, 1).await;
     let folder = cluster.folder().to_owned();
     set_up_certificates(&mut cluster, &folder).await;
     let (Receivers { http, .. }, _running) = Receivers::start(&folder).await;
@@ -120,19 +121,19 @@ async fn every_outage_is_reported_and_every_record_arrives_afterwards() {
                     "otlp --url http://{address}/{name}/v1/logs --authorization-file secret"
                 ),
             };
-            typed(&cluster, &format!("audit sinks add {name} --position 0 --kind {options}"), 0);
+            run_cli(&cluster, &format!("audit sinks add {name} --position 0 --kind {options}"), 0);
             sinks.push(name);
         }
     }
     let (client, _balancer) = (cluster.client(), haproxy(&folder, "balancer.cfg", &balanced));
     // Stop logging reads individually, so that status polls leave no records in flight when the
     // receivers are stopped.
-    typed(&cluster, "cluster settings --audit-reads counted", 0);
+    run_cli(&cluster, "cluster settings --audit-reads counted", 0);
 
     // In each round the receivers are first down, then reject the node as a sender, and then work.
     for _ in 0..2 {
-        let first = uses(&cluster, 1).await;
-        let last = uses(&cluster, 100).await;
+        let first = encrypt_times(&cluster, 1).await;
+        let last = encrypt_times(&cluster, 100).await;
         for name in &sinks {
             eventually(name, async || client.sink(name).await.unwrap().failure.is_some()).await;
             assert!(client.sink(name).await.unwrap().position <= first, "{name}");

@@ -5,48 +5,51 @@ use std::process::Command;
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::released::Release;
-use chaos_tests::kube::callers::Access;
+use chaos_tests::kube::callers::ServiceEndpoint;
 use chaos_tests::kube::helm::Chart;
 use chaos_tests::kube::{Kubernetes, NAMESPACE};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-use super::{INSTALL_MAX, NAME, commands, finished};
+use super::{INSTALL_TIMEOUT, NAME, commands, expect_stdout};
 
 /// The Helm chart and binary of release 0.1.
-pub(super) struct Released {
+pub(super) struct ReleasedChart {
     chart: Chart,
     _folder: TempDir,
 }
 
-pub(super) fn released() -> Released {
+pub(super) fn released() -> ReleasedChart {
     let program = Release::V0_1.program();
     let folder = tempfile::tempdir().expect("a temporary folder");
     let archive = folder.path().join("chart.tar");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut git = Command::new("git");
     git.arg("-C").arg(root).args(["archive", "--output"]).arg(&archive);
-    finished(
+    expect_stdout(
         &git.args([Release::V0_1.commit(), "helm/strongroom"]).output().expect("git is there"),
     );
     let mut tar = Command::new("tar");
     tar.arg("-xf").arg(archive).arg("-C").arg(folder.path());
-    finished(&tar.output().expect("tar is there"));
+    expect_stdout(&tar.output().expect("tar is there"));
     let chart = Chart { folder: folder.path().join("helm/strongroom"), program };
-    Released { chart, _folder: folder }
+    ReleasedChart { chart, _folder: folder }
 }
 
 /// Installs three nodes from the 0.1 chart with its manual steps: create the PIN secret, run
 /// `init`, then `join` the other two.
-pub(super) async fn install_released(kube: &Kubernetes, released: &Released) -> Access {
+pub(super) async fn install_released(
+    kube: &Kubernetes,
+    released: &ReleasedChart,
+) -> ServiceEndpoint {
     let pin = format!(
         "kubectl -n {NAMESPACE} create secret generic strongroom-pin --from-literal=pin=a-pin-of-this-test"
     );
-    finished(&kube.type_in(&pin).await);
+    expect_stdout(&kube.run_script(&pin).await);
     kube.helm(&released.chart, &json!({})).await.expect("it installs");
     for pod in 0..3 {
-        let give_up = Instant::now() + INSTALL_MAX;
+        let give_up = Instant::now() + INSTALL_TIMEOUT;
         while released_phase(kube, pod).await != "uninitialised" {
             assert!(Instant::now() < give_up, "pod {pod} does not answer");
             sleep(Duration::from_millis(100)).await;
@@ -56,11 +59,15 @@ pub(super) async fn install_released(kube: &Kubernetes, released: &Released) -> 
     let typed = commands(&notes);
     let typed: Vec<_> = typed.lines().filter(|line| line.starts_with("kubectl")).collect();
     let [init, cat, remove, join] = typed[..] else { panic!("other commands: {notes}") };
-    let founded = finished(&kube.type_in(&[init, cat, remove].join("\n")).await);
+    let founded = expect_stdout(&kube.run_script(&[init, cat, remove].join("\n")).await);
     let founded: Value = serde_json::from_str(&founded).expect("JSON");
     let text = |field: &str| founded[field].as_str().expect("a text").to_owned();
-    let access = Access { address: kube.outside(NAME, 8443), ca: text("ca"), token: text("token") };
-    std::fs::write(kube.operator().join("ca.pem"), &access.ca).expect("written");
+    let access = ServiceEndpoint {
+        address: kube.external_address(NAME, 8443),
+        ca: text("ca"),
+        token: text("token"),
+    };
+    std::fs::write(kube.operator_dir().join("ca.pem"), &access.ca).expect("written");
 
     // The remaining nodes join with a token that an operator has pre-approved.
     let grant = format!(
@@ -72,14 +79,14 @@ pub(super) async fn install_released(kube: &Kubernetes, released: &Released) -> 
          --operator-key operator.pem -o json",
         access.token
     );
-    let made = finished(&kube.type_in(&grant).await);
+    let made = expect_stdout(&kube.run_script(&grant).await);
     let made: Value = serde_json::from_str(&made).expect("JSON");
     let token = made["token"].as_str().expect("a token");
     for pod in 1..3 {
         let join = join.replace(&format!("{NAME}-1"), &format!("{NAME}-{pod}"));
-        finished(&kube.type_in(&format!("printf %s {token} | {join}")).await);
+        expect_stdout(&kube.run_script(&format!("printf %s {token} | {join}")).await);
     }
-    kube.wait(INSTALL_MAX).await;
+    kube.wait(INSTALL_TIMEOUT).await;
     access
 }
 

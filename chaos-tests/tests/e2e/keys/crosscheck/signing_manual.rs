@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
-use chaos_tests::joining_node::{run_within, said};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
+use chaos_tests::joining_node::{output_text, run_within};
 use chaos_tests::tours::address;
 use tokio::process::Command;
 
@@ -17,13 +17,14 @@ async fn shell(cluster: &DevCluster, script: &str) -> String {
     command.env("STRONGROOM_ADDR", address(cluster)).env("STRONGROOM_CACERT", &cluster.ca);
     let output =
         run_within(Duration::from_mins(2), command.env("STRONGROOM_TOKEN", &cluster.token)).await;
-    assert!(output.status.success(), "{script}\n{}", said(&output));
-    said(&output)
+    assert!(output.status.success(), "{script}\n{}", output_text(&output));
+    output_text(&output)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_manual_works_and_likely_mistakes_get_a_warning() {
-    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     let blocks = MANUAL.split("```").filter_map(|block| block.strip_prefix("sh\n"));
     // Skip lines that call the shell function `api`, which a different manual page defines.
     let lines: Vec<_> =

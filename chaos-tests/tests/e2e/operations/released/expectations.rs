@@ -16,13 +16,13 @@ use sha2::{Digest as _, Sha256};
 use tokio::task::JoinSet;
 use wire::{Code, Decrypt, ListKeys, Time};
 
-use crate::e2e::support::callers::{Answer, Person};
+use crate::e2e::support::callers::{TestCaller, TestResponse};
 use crate::e2e::support::figure;
 
 /// The expected contents of an archived cluster. Response fields added by later releases are
 /// ignored.
 #[derive(Debug, Deserialize)]
-pub(super) struct Kept {
+pub(super) struct Expectations {
     /// A time just after the archived cluster was stopped.
     pub(super) at: Time,
     /// Key name, then base64 ciphertext, AAD and plaintext. A long plaintext is stored as
@@ -82,9 +82,9 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    pub(super) async fn assert_holds(&self, caller: &Person) {
-        let Answer { call, response, body } =
-            caller.ask(&format!("{} {}", self.method, self.path), self.body.clone()).await;
+    pub(super) async fn assert_holds(&self, caller: &TestCaller) {
+        let TestResponse { call, response, body } =
+            caller.send(&format!("{} {}", self.method, self.path), self.body.clone()).await;
         assert_eq!(response.status, self.status, "{call}: {body}");
         assert!(contains(&body, &self.response), "{call}: {body} lacks {}", self.response);
     }
@@ -95,7 +95,7 @@ pub(super) fn stored(release: Release, name: &str) -> PathBuf {
     folder.join(release.commit()).join(name)
 }
 
-impl Kept {
+impl Expectations {
     pub(super) fn read(release: Release, name: &str) -> Self {
         let text = fs::read_to_string(stored(release, name)).expect("it is part of the checkout");
         serde_json::from_str(&text).expect("it says what must be true")
@@ -104,7 +104,7 @@ impl Kept {
 
 /// Asserts that the running cluster has the expected keys, settings, ciphertexts and token
 /// permissions.
-pub(super) async fn holds(cluster: &DevCluster, kept: &Kept) {
+pub(super) async fn assert_expectations(cluster: &DevCluster, kept: &Expectations) {
     let shown = |path: &str| {
         let (client, path) = (cluster.client(), path.to_owned());
         async move { client.call::<Value>(Request::get(path)).await.expect("it answers").value }
@@ -139,14 +139,14 @@ pub(super) async fn holds(cluster: &DevCluster, kept: &Kept) {
     same("the cluster", &before, &status);
     assert!(status["format"].as_u64().expect("a number") >= format, "{status}");
 
-    assert_eq!(opened(cluster, kept, &kept.values).await, kept.values.len());
+    assert_eq!(count_verified(cluster, kept, &kept.values).await, kept.values.len());
     figure("released values judged", kept.values.len());
-    duties_hold(cluster, kept).await;
+    assert_token_roles(cluster, kept).await;
 }
 
 /// Replays every recorded request through this node and checks the response.
-pub(super) async fn assert_probes(cluster: &DevCluster, kept: &Kept, node: usize) {
-    let node = Person::nobody(cluster).at(node);
+pub(super) async fn assert_probes(cluster: &DevCluster, kept: &Expectations, node: usize) {
+    let node = TestCaller::anonymous(cluster).at(node);
     for probe in &kept.probes {
         probe.assert_holds(&node.with_token(probe.token.as_ref().unwrap_or(&cluster.token))).await;
     }
@@ -167,7 +167,7 @@ fn contains(actual: &Value, expected: &Value) -> bool {
 }
 
 /// Asserts that each token has the permissions of its role and no others.
-async fn duties_hold(cluster: &DevCluster, kept: &Kept) {
+async fn assert_token_roles(cluster: &DevCluster, kept: &Expectations) {
     let Tokens { officer, user, auditor, operator } = &kept.tokens;
     let encrypt = format!("/v1/keys/{}/encrypt", kept.values[0][0]);
     let tries = [
@@ -203,13 +203,21 @@ fn client_with(cluster: &DevCluster, token: &str) -> Client {
 
 /// Decrypts the stored ciphertexts across all nodes, and returns how many gave the expected
 /// plaintext or error.
-pub(super) async fn opened(cluster: &DevCluster, kept: &Kept, values: &[[String; 4]]) -> usize {
+pub(super) async fn count_verified(
+    cluster: &DevCluster,
+    kept: &Expectations,
+    values: &[[String; 4]],
+) -> usize {
     let client = client_with(cluster, &kept.tokens.user);
     let nodes: Vec<_> = cluster.alive().into_iter().map(|node| client.pinned(node)).collect();
-    open_all(&nodes, kept, values).await
+    decrypt_all(&nodes, kept, values).await
 }
 
-pub(super) async fn open_all(clients: &[Client], kept: &Kept, values: &[[String; 4]]) -> usize {
+pub(super) async fn decrypt_all(
+    clients: &[Client],
+    kept: &Expectations,
+    values: &[[String; 4]],
+) -> usize {
     let decode = |text: &str| STANDARD.decode(text).expect("base64");
     let values: Vec<_> = values
         .iter()
@@ -236,7 +244,7 @@ pub(super) async fn open_all(clients: &[Client], kept: &Kept, values: &[[String;
                     ..Decrypt::default()
                 };
                 let found = match client.decrypt(key, &item).await {
-                    Ok(found) => Some(found.plaintext.expose(told)),
+                    Ok(found) => Some(found.plaintext.expose(recorded_forms)),
                     Err(Error::Problem(problem)) if problem.code == Code::WrongState => None,
                     Err(error) => panic!("a value of {key}: {error}"),
                 };
@@ -254,7 +262,7 @@ pub(super) async fn open_all(clients: &[Client], kept: &Kept, values: &[[String;
 }
 
 /// Returns both forms in which a plaintext may be recorded: base64 and its SHA-256 hash.
-pub(super) fn told(bytes: &[u8]) -> [String; 2] {
+pub(super) fn recorded_forms(bytes: &[u8]) -> [String; 2] {
     [STANDARD.encode(bytes), format!("sha256:{}", hex::encode(Sha256::digest(bytes)))]
 }
 

@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::released::{Release, Start};
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Stored};
+use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
+use chaos_tests::dev_cluster::{ClusterArchive, DevCluster, Hsm};
 use chaos_tests::isolated;
 use client::{Client, Request};
 use serde_json::{Value, json};
@@ -21,7 +21,7 @@ use wire::{
     SettingsPatch, Span, Time, TokenRole,
 };
 
-use super::expectations::told;
+use super::expectations::recorded_forms;
 use super::succeeded;
 
 const ALGORITHMS: [Algorithm; 3] =
@@ -35,13 +35,13 @@ async fn make_the_folders() {
         return;
     }
     let program = Release::NEWEST.program();
-    let mut start = Start { program: &program, hsm: Hsm::SoftHsm, base_port: Some(26500) };
+    let mut start = ReleaseOptions { program: &program, hsm: Hsm::SoftHsm, base_port: Some(26500) };
 
-    let mut cluster = DevCluster::start_of(&start).await;
+    let mut cluster = DevCluster::start_release(&start).await;
     let mut kept = fill(&cluster, &program).await;
     for node in [1, 0, 2] {
         cluster.terminate(node);
-        cluster.await_end(node).await;
+        cluster.await_exit(node).await;
     }
     pack(&cluster, &out, "softhsm-clean");
     drop(cluster);
@@ -49,7 +49,7 @@ async fn make_the_folders() {
     // Resume the same cluster to make a crashed variant: kill one node early, write more, then kill
     // the rest.
     let archive = out.join("softhsm-clean.tar.xz");
-    let stored = Stored { archive, nodes: 3, base_port: 26500 };
+    let stored = ClusterArchive { archive, nodes: 3, base_port: 26500 };
     let mut cluster = DevCluster::reopen(&program, &stored, &[]).await;
     let early = (cluster.leader().await + 1) % 3;
     cluster.kill(early);
@@ -66,14 +66,14 @@ async fn make_the_folders() {
         cluster.kill(node);
     }
     for node in 0..3 {
-        cluster.await_end(node).await;
+        cluster.await_exit(node).await;
     }
     pack(&cluster, &out, "softhsm-killed");
     drop(cluster);
     write(&out, "softhsm.json", &mut kept);
 
     start.hsm = Hsm::Embedded;
-    let mut cluster = DevCluster::start_of(&start).await;
+    let mut cluster = DevCluster::start_release(&start).await;
     let mut kept = fill(&cluster, &program).await;
     let leader = cluster.leader().await;
     kept["leader"] = json!(leader);
@@ -106,7 +106,7 @@ async fn write_without_a_quorum(cluster: &mut DevCluster, leader: usize) -> Vec<
         cluster.kill(node);
     }
     for node in 0..3 {
-        cluster.await_end(node).await;
+        cluster.await_exit(node).await;
     }
     names
 }
@@ -132,8 +132,8 @@ async fn value(client: &Client, key: &str, plaintext: &[u8]) -> [String; 4] {
         ..Encrypt::default()
     };
     let made = client.encrypt(key, &item).await.expect("encrypted").ciphertext.0;
-    let [plaintext, _] = told(plaintext);
-    [key.to_owned(), told(&made)[0].clone(), told(&aad)[0].clone(), plaintext]
+    let [plaintext, _] = recorded_forms(plaintext);
+    [key.to_owned(), recorded_forms(&made)[0].clone(), recorded_forms(&aad)[0].clone(), plaintext]
 }
 
 /// Populates the cluster with keys in several states, ciphertexts, tokens and a recovery kit, and

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::released::{Release, Start};
-use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
+use chaos_tests::dev_cluster::released::{Release, ReleaseOptions};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, binary};
 use wire::KeyToRotate;
 
-use crate::e2e::operations::released::newest_format;
-use crate::e2e::support::audit::{eventually, typed};
+use crate::e2e::operations::released::await_newest_format;
+use crate::e2e::support::audit::{eventually, run_cli};
 use crate::e2e::support::{metric, until_status};
 
 const LIMIT: Duration = Duration::from_mins(1);
@@ -16,9 +16,9 @@ const LIMIT: Duration = Duration::from_mins(1);
 pub(super) const PINNED: [&str; 4] = ["ed25519", "hmac-sha256", "ml-kem-768", "x25519"];
 
 pub(super) fn create_keys(cluster: &DevCluster) {
-    typed(cluster, "key create data", 0);
+    run_cli(cluster, "key create data", 0);
     for algorithm in PINNED {
-        typed(cluster, &format!("key create {algorithm} --algorithm {algorithm}"), 0);
+        run_cli(cluster, &format!("key create {algorithm} --algorithm {algorithm}"), 0);
     }
 }
 
@@ -37,10 +37,10 @@ fn names(keys: &[KeyToRotate]) -> Vec<&str> {
 
 /// Evicts the last node with `--hsm-lost`, and waits for the resulting key rotation.
 async fn lose_an_hsm(cluster: &mut DevCluster) {
-    cluster.lead(0).await;
+    cluster.make_leader(0).await;
     let lost = cluster.nodes.len() - 1;
     cluster.kill(lost);
-    typed(cluster, &format!("cluster evict {} --hsm-lost --yes", cluster.nodes[lost].id), 0);
+    run_cli(cluster, &format!("cluster evict {} --hsm-lost --yes", cluster.nodes[lost].id), 0);
     until_status(cluster, "the rotation ends", LIMIT, |it| it.exposures[0].rotated_at.is_some())
         .await;
     assert_only_the_data_key_is_rotated(cluster).await;
@@ -48,13 +48,14 @@ async fn lose_an_hsm(cluster: &mut DevCluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn exposed_keys_fail_the_check_until_their_owners_decide() {
-    let mut cluster = DevCluster::start(&Plan { nodes: 5, ..Plan::default() }).await;
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { nodes: 5, ..ClusterOptions::default() }).await;
     create_keys(&cluster);
     lose_an_hsm(&mut cluster).await;
     let gauge = async || metric(&cluster, 1, "strongroom_exposed_keys").await;
     eventually("a follower counts them", async || gauge().await == Some(4)).await;
 
-    typed(&cluster, "key create later --algorithm ed25519", 0);
+    run_cli(&cluster, "key create later --algorithm ed25519", 0);
     for (command, resolved) in [
         ("key rotate ed25519", 0),
         ("key compromise ed25519 --version 1 --reason lost", 1),
@@ -62,26 +63,27 @@ async fn exposed_keys_fail_the_check_until_their_owners_decide() {
         ("key accept-exposure ml-kem-768 --reason found", 3),
         ("key accept-exposure x25519 --reason found", 4),
     ] {
-        assert!(typed(&cluster, "status --check", 2).contains("EXPOSED KEYS"));
-        typed(&cluster, command, 0);
+        assert!(run_cli(&cluster, "status --check", 2).contains("EXPOSED KEYS"));
+        run_cli(&cluster, command, 0);
         assert_eq!(names(&cluster.status().await.exposed_keys), PINNED[resolved..], "{command}");
     }
     until_status(&cluster, "a node may be lost", LIMIT, |it| it.survives.nodes > 0).await;
-    assert!(!typed(&cluster, "status --check", 0).contains("their owners"));
+    assert!(!run_cli(&cluster, "status --check", 0).contains("their owners"));
     eventually("the alert ends", async || gauge().await == Some(0)).await;
-    assert!(typed(&cluster, "audit search --action update_key -o json", 0).contains("accepted"));
+    assert!(run_cli(&cluster, "audit search --action update_key -o json", 0).contains("accepted"));
 }
 
 async fn upgrade(cluster: &mut DevCluster, node: usize) {
     cluster.kill(node);
-    cluster.await_end(node).await;
+    cluster.await_exit(node).await;
     cluster.set_program(&binary());
     cluster.restart(node).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mixed_cluster_agrees_on_an_eviction() {
-    let mut cluster = DevCluster::start_of(&Start::of(&Release::V0_2.program())).await;
+    let mut cluster =
+        DevCluster::start_release(&ReleaseOptions::new(&Release::V0_2.program())).await;
     create_keys(&cluster);
     upgrade(&mut cluster, 0).await;
     let upgraded = cluster.direct(0);
@@ -89,7 +91,7 @@ async fn a_mixed_cluster_agrees_on_an_eviction() {
 
     // A leader on the old release must reject request options that it does not know, instead of
     // ignoring them.
-    cluster.lead(1).await;
+    cluster.make_leader(1).await;
     let sign = wire::Sign { message: Some(vec![1].into()), ..wire::Sign::default() };
     eventually("it forwards", async || upgraded.sign("ed25519", &sign).await.is_ok()).await;
     upgraded.sign_with("ed25519", &sign.with_version(Some(1))).await.unwrap_err();
@@ -109,7 +111,7 @@ async fn a_mixed_cluster_agrees_on_an_eviction() {
     .await;
 
     upgrade(&mut cluster, 1).await;
-    newest_format(&cluster).await;
-    typed(&cluster, "key accept-exposure ed25519 --reason found", 0);
+    await_newest_format(&cluster).await;
+    run_cli(&cluster, "key accept-exposure ed25519 --reason found", 0);
     assert_eq!(names(&cluster.status().await.exposed_keys), PINNED[1..]);
 }

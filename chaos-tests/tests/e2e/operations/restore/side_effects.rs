@@ -3,30 +3,32 @@
 use std::fs;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{ClusterOptions, DevCluster};
 use crypto::sign::OperatorKey;
-use crypto::signed::{Signed, TOMBSTONES};
+use crypto::signed::{SignedStatement, TOMBSTONES};
 use serde_json::{Value, json};
 use wire::KeyState;
 
 use super::exposed_keys::{assert_only_the_data_key_is_rotated, create_keys};
-use crate::e2e::support::audit::{eventually, small_segments, typed, uses, with_uses};
+use crate::e2e::support::audit::{
+    encrypt_times, eventually, run_cli, small_segments, start_with_encrypts,
+};
 use crate::e2e::support::until_status;
 
 fn new_recipient(cluster: &DevCluster) -> String {
-    typed(cluster, "backup keygen --out identity", 0).lines().next().unwrap().to_owned()
+    run_cli(cluster, "backup keygen --out identity", 0).lines().next().unwrap().to_owned()
 }
 
 /// Replaces the only node with one restored from the file `backup`, and returns the command's output.
 async fn restore(cluster: &mut DevCluster, options: &str) -> String {
     cluster.kill(0);
-    cluster.await_end(0).await;
+    cluster.await_exit(0).await;
     fs::remove_dir_all(&cluster.nodes[0].data_dir).unwrap();
     let (config, key) = (cluster.nodes[0].config.display(), cluster.operator_key.display());
     let command = format!(
         "restore --config {config} --from backup --identity identity --operator-key {key} {options}"
     );
-    let output = typed(cluster, &command, 0);
+    let output = run_cli(cluster, &command, 0);
     let answer: Value =
         serde_json::Deserializer::from_str(&output).into_iter().next().unwrap().unwrap();
     cluster.token = answer["token"].as_str().unwrap().into();
@@ -36,14 +38,15 @@ async fn restore(cluster: &mut DevCluster, options: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_keeps_pinned_keys_and_later_compromises() {
-    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let mut cluster =
+        DevCluster::start(&ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await;
     create_keys(&cluster);
-    typed(&cluster, "key create leaked", 0);
-    typed(&cluster, &format!("backup --recipient {} --out backup", new_recipient(&cluster)), 0);
-    typed(&cluster, "key compromise leaked --reason laptop", 0);
+    run_cli(&cluster, "key create leaked", 0);
+    run_cli(&cluster, &format!("backup --recipient {} --out backup", new_recipient(&cluster)), 0);
+    run_cli(&cluster, "key compromise leaked --reason laptop", 0);
     let leaked = cluster.client().key("leaked").await.unwrap();
     let operator = cluster.operator_key.clone();
-    typed(
+    run_cli(
         &cluster,
         &format!("backup tombstones --operator-key {} --out v2", operator.display()),
         0,
@@ -54,7 +57,7 @@ async fn a_restore_keeps_pinned_keys_and_later_compromises() {
         "index": list.index, "cluster_id": list.cluster_id, "lineage_id": list.lineage_id,
         "tombstones": [{"key_id": leaked.id, "state": "disabled"}],
     });
-    let mut signed = Signed::new(TOMBSTONES, version_1.to_string().into_bytes());
+    let mut signed = SignedStatement::new(TOMBSTONES, version_1.to_string().into_bytes());
     signed.sign(&OperatorKey::from_pem(&fs::read_to_string(operator).unwrap()).unwrap());
     fs::write(cluster.folder().join("v1"), signed.to_text()).unwrap();
     assert!(restore(&mut cluster, "--tombstones v1").await.contains("mark them again"));
@@ -63,7 +66,7 @@ async fn a_restore_keeps_pinned_keys_and_later_compromises() {
     assert!(!restore(&mut cluster, "--tombstones v2").await.contains("mark them again"));
     let restored = cluster.client().key("leaked").await.unwrap();
     assert_eq!((restored.state, restored.compromised), (KeyState::Compromised, leaked.compromised));
-    assert!(typed(&cluster, "key enable leaked", 2).contains("compromised"));
+    assert!(run_cli(&cluster, "key enable leaked", 2).contains("compromised"));
     until_status(&cluster, "the rotation ends", Duration::from_mins(1), |status| {
         status.succession.as_ref().is_some_and(|it| it.rotated_at.is_some())
     })
@@ -75,8 +78,9 @@ async fn a_restore_keeps_pinned_keys_and_later_compromises() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn archives_that_are_older_than_the_backup_give_what_they_have() {
     for (count, partial) in [(20, 0), (300, 256)] {
-        let mut cluster = with_uses(&Plan { nodes: 1, ..small_segments() }, count).await;
-        typed(&cluster, "key create archived", 0);
+        let mut cluster =
+            start_with_encrypts(&ClusterOptions { nodes: 1, ..small_segments() }, count).await;
+        run_cli(&cluster, "key create archived", 0);
         let (recipient, backups) = (new_recipient(&cluster), cluster.folder().join("backups"));
         fs::create_dir(&backups).unwrap();
         let schedule = format!(
@@ -89,8 +93,8 @@ async fn archives_that_are_older_than_the_backup_give_what_they_have() {
         let oldest = format!("audit-{:020}.{}", 0, if partial == 0 { "part.age" } else { "age" });
         eventually("the archives", async || archives.join(&oldest).exists()).await;
         cluster.reconfigure(0, |config| config.replace(&schedule, "")).await;
-        uses(&cluster, 5).await;
-        typed(&cluster, &format!("backup --recipient {recipient} --out backup"), 0);
+        encrypt_times(&cluster, 5).await;
+        run_cli(&cluster, &format!("backup --recipient {recipient} --out backup"), 0);
 
         let output = restore(&mut cluster, "--audit backups").await;
         let saved =
@@ -101,17 +105,17 @@ async fn archives_that_are_older_than_the_backup_give_what_they_have() {
             output.contains(&format!("older than the backup: leaves {first_missing} to")),
             "{output}"
         );
-        uses(&cluster, 1).await;
+        encrypt_times(&cluster, 1).await;
         let copies = async || cluster.client().audit().await.unwrap().copies;
         if partial > 0 {
-            typed(&cluster, "audit export --jsonl restored --to 255", 0);
+            run_cli(&cluster, "audit export --jsonl restored --to 255", 0);
             // The audit log counts as incomplete until the segment with the missing records is
             // pruned.
             assert_eq!(copies().await, 0);
-            uses(&cluster, 256).await;
-            typed(&cluster, "audit prune --before 512 --yes", 0);
+            encrypt_times(&cluster, 256).await;
+            run_cli(&cluster, "audit prune --before 512 --yes", 0);
         }
-        assert!(typed(&cluster, "audit search --key k", 0).contains("released"));
+        assert!(run_cli(&cluster, "audit search --key k", 0).contains("released"));
         eventually("the log is complete", async || copies().await == 1).await;
     }
 }

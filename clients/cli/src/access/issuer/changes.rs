@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use wire::Issuer;
 
 /// The longest setting value that is printed. Longer ones, such as certificates, are omitted.
-const SHOWN_MAX: usize = 80;
+const MAX_VALUE_LEN: usize = 80;
 
 /// Returns a warning that lists the changed settings, or `None` if nothing changed.
 pub(super) fn between(old: &Issuer, new: &Issuer) -> Option<String> {
@@ -26,7 +26,7 @@ type Settings = BTreeMap<String, String>;
 fn lines(old: &Settings, new: &Settings) -> Vec<String> {
     let line = |name: &String| {
         let (before, after) = (old.get(name), new.get(name));
-        let is_long = before.iter().chain(&after).any(|value| value.len() > SHOWN_MAX);
+        let is_long = before.iter().chain(&after).any(|value| value.len() > MAX_VALUE_LEN);
         Some(match (before, after) {
             _ if before == after => return None,
             (Some(before), None) if !is_long => format!("{name}: gone, was {before}"),

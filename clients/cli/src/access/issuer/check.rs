@@ -9,7 +9,7 @@ use wire::{CheckCredential, CredentialCheck, SecretText};
 use super::put::certificates;
 use crate::display::output::{facts, list, notice, or_dash};
 use crate::display::page::Page;
-use crate::{Failure, Global, input::source};
+use crate::{CliError, GlobalOptions, input::source};
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("credential").required(true)))]
@@ -25,7 +25,7 @@ pub struct Check {
 }
 
 impl Check {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let request = CheckCredential {
             jwt: self.jwt.as_deref().map(read_jwt).transpose()?,
             certificate_pem: self.certificate.as_deref().map(certificates).transpose()?,
@@ -37,19 +37,19 @@ impl Check {
         }
         match result.reason {
             Some(reason) => {
-                Err(Failure::Unfit(format!("{} rejects the credential: {reason}", self.name)))
+                Err(CliError::Rejected(format!("{} rejects the credential: {reason}", self.name)))
             }
             None => Ok(()),
         }
     }
 }
 
-fn read_jwt(file: &Path) -> Result<SecretText, Failure> {
+fn read_jwt(file: &Path) -> Result<SecretText, CliError> {
     // Catch a token passed in place of a path: the "file not found" error would print it.
     if file.to_string_lossy().starts_with("eyJ") && !file.exists() {
-        return Err(Failure::local("--jwt takes a file, or `-` for stdin, not the token itself"));
+        return Err(CliError::local("--jwt takes a file, or `-` for stdin, not the token itself"));
     }
-    let text = files::read_text(source::named(file)).map_err(Failure::unread)?;
+    let text = files::read_text(source::resolve_path(file)).map_err(CliError::unreadable)?;
     Ok(SecretText::new(text.trim().trim_start_matches("Bearer ")))
 }
 

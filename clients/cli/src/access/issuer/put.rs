@@ -13,7 +13,7 @@ use wire::{
 
 use crate::choice::one_of;
 use crate::display::output::notice;
-use crate::{Failure, input::source};
+use crate::{CliError, input::source};
 
 #[derive(Args, Debug)]
 pub struct Put {
@@ -113,7 +113,7 @@ struct Options {
 
 impl Put {
     /// Returns the issuer's name and the request body.
-    pub(super) fn request(self) -> Result<(String, Extended<PutIssuer, IssuerOptions>), Failure> {
+    pub(super) fn request(self) -> Result<(String, Extended<PutIssuer, IssuerOptions>), CliError> {
         let body = match &self.file {
             Some(file) => json(file)?,
             None => self.options.issuer()?,
@@ -123,10 +123,12 @@ impl Put {
 }
 
 impl Options {
-    fn issuer(mut self) -> Result<Extended<PutIssuer, IssuerOptions>, Failure> {
+    fn issuer(mut self) -> Result<Extended<PutIssuer, IssuerOptions>, CliError> {
         let keys = self.keys_file.as_deref().map(key_set).transpose()?;
         if keys.iter().flatten().any(|key| key.get("d").or(key.get("k")).is_some()) {
-            return Err(Failure::local("--keys-file has a private or secret key: nothing is sent"));
+            return Err(CliError::local(
+                "--keys-file has a private or secret key: nothing is sent",
+            ));
         }
         // An OIDC ID token's audience is the client id.
         if self.audiences.is_empty() {
@@ -156,13 +158,13 @@ impl Options {
             stale_for: self.stale_for,
             max_age: self.max_age,
             algorithms: self.algorithms,
-            subject: given(IssuerSubject {
+            subject: unless_default(IssuerSubject {
                 r#type: self.subject_type,
                 claim: self.subject_claim,
                 from: self.subject_from,
             }),
-            groups: given(IssuerGroups { claim: self.groups_claim, patterns }),
-            mfa: given(IssuerMfa { amr: self.mfa_amr, acr: self.mfa_acr }),
+            groups: unless_default(IssuerGroups { claim: self.groups_claim, patterns }),
+            mfa: unless_default(IssuerMfa { amr: self.mfa_amr, acr: self.mfa_acr }),
             roots_pem: self.roots_file.as_deref().map(certificates).transpose()?,
             trust_domain: self.trust_domain,
             ca_pem: self.ca_file.as_deref().map(certificates).transpose()?,
@@ -173,25 +175,25 @@ impl Options {
     }
 }
 
-fn given<T: Default + PartialEq>(part: T) -> Option<T> {
+fn unless_default<T: Default + PartialEq>(part: T) -> Option<T> {
     (part != T::default()).then_some(part)
 }
 
-fn json<T: DeserializeOwned>(file: &Path) -> Result<T, Failure> {
-    let text = files::read_text(source::named(file)).map_err(Failure::unread)?;
-    serde_json::from_str(&text).map_err(|error| source::unread(file, error))
+fn json<T: DeserializeOwned>(file: &Path) -> Result<T, CliError> {
+    let text = files::read_text(source::resolve_path(file)).map_err(CliError::unreadable)?;
+    serde_json::from_str(&text).map_err(|error| source::read_error(file, error))
 }
 
-fn key_set(file: &Path) -> Result<Vec<serde_json::Value>, Failure> {
+fn key_set(file: &Path) -> Result<Vec<serde_json::Value>, CliError> {
     #[derive(Deserialize)]
     struct KeySet {
         keys: Vec<serde_json::Value>,
     }
-    let text = files::read_text(source::named(file)).map_err(Failure::unread)?;
+    let text = files::read_text(source::resolve_path(file)).map_err(CliError::unreadable)?;
     let set = serde_json::from_str::<KeySet>(&text).map_err(|error| {
         let why =
             if text.contains("-----BEGIN ") { "it is PEM".to_owned() } else { error.to_string() };
-        source::unread(
+        source::read_error(
             file,
             format_args!(r#"{why}; --keys-file takes a JWK set: {{"keys": [...]}}"#),
         )
@@ -201,9 +203,9 @@ fn key_set(file: &Path) -> Result<Vec<serde_json::Value>, Failure> {
 
 /// Reads only the certificates from a PEM file, so that a private key in the same file is never
 /// sent.
-pub(super) fn certificates(file: &Path) -> Result<String, Failure> {
-    let bytes = files::read(source::named(file)).map_err(Failure::unread)?;
-    files::pem::certificates(&bytes).map_err(|why| source::unread(file, why))
+pub(super) fn certificates(file: &Path) -> Result<String, CliError> {
+    let bytes = files::read(source::resolve_path(file)).map_err(CliError::unreadable)?;
+    files::pem::certificates(&bytes).map_err(|why| source::read_error(file, why))
 }
 
 /// Parses `PATTERN=GROUP`, splitting at the last `=` because distinguished names contain `=`.
@@ -217,10 +219,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::testing::typed;
+    use crate::testing::parse_args;
 
-    fn sent(words: &str) -> Result<Value, Failure> {
-        typed::<Put>(words).request().map(|(_, body)| json!(body))
+    fn sent(words: &str) -> Result<Value, CliError> {
+        parse_args::<Put>(words).request().map(|(_, body)| json!(body))
     }
 
     #[test]

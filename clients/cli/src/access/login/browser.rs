@@ -9,31 +9,32 @@ use tokio::net::TcpListener;
 
 use super::callback;
 use super::pkce::{challenge, random};
-use super::provider::{Provider, Refusal};
+use super::provider::{OAuthError, OidcProvider};
 use crate::display::output::notice;
-use crate::{Failure, access::jwt};
+use crate::{CliError, access::jwt};
 
-const PATIENCE: Duration = Duration::from_mins(5);
+const LOGIN_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Runs the browser login and returns the ID token. `invite` must direct the user to the given URL.
 pub(super) async fn id_token(
-    provider: &Provider,
+    provider: &OidcProvider,
     port: u16,
     invite: impl FnOnce(&str),
-) -> Result<String, Failure> {
+) -> Result<String, CliError> {
     let endpoint = provider.endpoints.authorization.as_deref().ok_or_else(|| {
-        Failure::local("the identity provider does not support browser login: try --device")
+        CliError::local("the identity provider does not support browser login: try --device")
     })?;
     let separator = if Web::check(endpoint)?.query().is_some() { '&' } else { '?' };
     let unbound =
-        |error| Failure::local(format_args!("cannot listen on 127.0.0.1:{port}: {error}"));
+        |error| CliError::local(format_args!("cannot listen on 127.0.0.1:{port}: {error}"));
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(unbound)?;
-    let back = format!("http://{}{}", listener.local_addr().map_err(unbound)?, callback::PATH);
+    let redirect_uri =
+        format!("http://{}{}", listener.local_addr().map_err(unbound)?, callback::PATH);
     let (verifier, state, nonce) = (random()?, random()?, random()?);
     let query = Web::form(&[
         ("response_type", "code"),
         ("client_id", &provider.client_id),
-        ("redirect_uri", &back),
+        ("redirect_uri", &redirect_uri),
         ("scope", &provider.scope),
         ("state", &state),
         ("nonce", &nonce),
@@ -42,28 +43,30 @@ pub(super) async fn id_token(
     ]);
     invite(&format!("{endpoint}{separator}{query}"));
 
-    let late = |_| Failure::local("the browser login was not completed within 5 minutes");
-    let answer = tokio::time::timeout(PATIENCE, callback::wait(listener, &state)).await;
+    let late = |_| CliError::local("the browser login was not completed within 5 minutes");
+    let answer = tokio::time::timeout(LOGIN_TIMEOUT, callback::wait(listener, &state)).await;
     let mut answer = answer.map_err(late)??;
     // Prevent mix-up attacks (RFC 9207): never redeem a code that another provider issued.
     if answer.get("iss").is_some_and(|issuer| *issuer != provider.endpoints.issuer) {
-        return Err(Failure::local("the browser came back from another identity provider"));
+        return Err(CliError::local("the browser came back from another identity provider"));
     }
     if let Some(error) = answer.remove("error") {
-        return Err(Refusal { error, error_description: answer.remove("error_description") }.into());
+        return Err(
+            OAuthError { error, error_description: answer.remove("error_description") }.into()
+        );
     }
     let code = answer
         .get("code")
-        .ok_or_else(|| Failure::local("the browser's redirect contains no authorization code"))?;
+        .ok_or_else(|| CliError::local("the browser's redirect contains no authorization code"))?;
     let grant = [
         ("grant_type", "authorization_code"),
         ("code", code),
-        ("redirect_uri", &back),
+        ("redirect_uri", &redirect_uri),
         ("code_verifier", &verifier),
     ];
     let token = provider.redeem(&grant).await??;
     if jwt::claims(&token).is_none_or(|claims| claims.get("nonce") != Some(&nonce.into())) {
-        return Err(Failure::local(
+        return Err(CliError::local(
             "the ID token does not belong to this login: it has another nonce",
         ));
     }

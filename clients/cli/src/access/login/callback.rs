@@ -10,25 +10,25 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::Failure;
+use crate::CliError;
 
 pub(super) const PATH: &str = "/callback";
 
 const HEAD_BYTES_MAX: u64 = 64 * 1024;
-const PATIENCE: Duration = Duration::from_secs(30);
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECTIONS_MAX: usize = 64;
 
 pub(super) type Query = BTreeMap<String, String>;
 
 /// Waits for a request with the expected OAuth `state`, and returns its query parameters.
-pub(super) async fn wait(listener: TcpListener, state: &str) -> Result<Query, Failure> {
+pub(super) async fn wait(listener: TcpListener, state: &str) -> Result<Query, CliError> {
     // Serve connections concurrently, because browsers open some that they never use.
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             accepted = listener.accept(), if connections.len() < CONNECTIONS_MAX => {
-                let (stream, _) = accepted.map_err(Failure::local)?;
-                connections.spawn(tokio::time::timeout(PATIENCE, serve(stream, state.to_owned())));
+                let (stream, _) = accepted.map_err(CliError::local)?;
+                connections.spawn(tokio::time::timeout(CONNECTION_TIMEOUT, serve(stream, state.to_owned())));
             }
             Some(served) = connections.join_next() => {
                 if let Ok(Ok(Some(query))) = served {

@@ -6,19 +6,19 @@ use std::time::Duration;
 use serde::Deserialize;
 
 use super::pkce;
-use super::provider::{Provider, read};
+use super::provider::{OidcProvider, read};
 use crate::display::output::notice;
-use crate::{Failure, display::printable};
+use crate::{CliError, display::printable};
 
 const GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 /// The default polling interval, and the amount that a `slow_down` response adds to it.
-const STEP: Duration = Duration::from_secs(5);
-const PATIENCE_MAX: Duration = Duration::from_mins(30);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+const MAX_LOGIN_WAIT: Duration = Duration::from_mins(30);
 /// The number of consecutive connection failures after which polling stops.
 const FAILURES_MAX: u32 = 3;
 
 #[derive(Deserialize)]
-struct Begun {
+struct DeviceAuthorization {
     device_code: String,
     user_code: String,
     /// Google uses `verification_url`, the field's name in a draft of the RFC.
@@ -30,11 +30,11 @@ struct Begun {
 }
 
 pub(super) async fn id_token<F: Future<Output = ()>>(
-    provider: &Provider,
+    provider: &OidcProvider,
     mut sleep: impl FnMut(Duration) -> F,
-) -> Result<String, Failure> {
+) -> Result<String, CliError> {
     let endpoint = provider.endpoints.device.as_deref().ok_or_else(|| {
-        Failure::local("the identity provider has no device flow: log in without --device")
+        CliError::local("the identity provider has no device flow: log in without --device")
     })?;
     // Keycloak requires PKCE here too. Other providers must ignore unknown parameters (RFC 8628, 3.1).
     let verifier = pkce::random()?;
@@ -44,18 +44,23 @@ pub(super) async fn id_token<F: Future<Output = ()>>(
         ("code_challenge", &challenge),
         ("code_challenge_method", "S256"),
     ];
-    let begun: Begun = read(&provider.post(endpoint, &fields).await?)??;
-    let grant =
-        [("grant_type", GRANT), ("device_code", &begun.device_code), ("code_verifier", &verifier)];
-    let url = begun.verification_uri_complete.as_ref().unwrap_or(&begun.verification_uri);
+    let authorization: DeviceAuthorization = read(&provider.post(endpoint, &fields).await?)??;
+    let grant = [
+        ("grant_type", GRANT),
+        ("device_code", &authorization.device_code),
+        ("code_verifier", &verifier),
+    ];
+    let url =
+        authorization.verification_uri_complete.as_ref().unwrap_or(&authorization.verification_uri);
     notice(format!(
         "Log in with a browser on any device:\n\n  {}\n\nThe code is {}",
         printable::line(url),
-        printable::line(&begun.user_code)
+        printable::line(&authorization.user_code)
     ));
 
-    let mut left = Duration::from_secs(begun.expires_in).min(PATIENCE_MAX);
-    let mut interval = begun.interval.map_or(STEP, |seconds| Duration::from_secs(seconds.max(1)));
+    let mut left = Duration::from_secs(authorization.expires_in).min(MAX_LOGIN_WAIT);
+    let mut interval =
+        authorization.interval.map_or(POLL_INTERVAL, |seconds| Duration::from_secs(seconds.max(1)));
     let mut failures = 0;
     while let Some(rest) = left.checked_sub(interval) {
         left = rest;
@@ -66,18 +71,18 @@ pub(super) async fn id_token<F: Future<Output = ()>>(
                 failures = 0;
                 match refusal.error.as_str() {
                     "authorization_pending" => {}
-                    "slow_down" => interval += STEP,
+                    "slow_down" => interval += POLL_INTERVAL,
                     "expired_token" => break,
                     _ => return Err(refusal.into()),
                 }
             }
             // Retry only connection failures.
-            Err(Failure::Client(_)) if failures + 1 < FAILURES_MAX => {
+            Err(CliError::Client(_)) if failures + 1 < FAILURES_MAX => {
                 failures += 1;
                 interval *= 2;
             }
             Err(failure) => return Err(failure),
         }
     }
-    Err(Failure::local("the code expired before the login was completed"))
+    Err(CliError::local("the code expired before the login was completed"))
 }

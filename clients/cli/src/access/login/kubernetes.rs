@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::Failure;
+use crate::CliError;
 
 /// The directory in which Kubernetes mounts a pod's tokens.
 pub(super) const SECRETS: &str = "/var/run/secrets";
@@ -10,12 +10,13 @@ const PROJECTED: &str = "strongroom/token";
 const AUTOMOUNTED: &str = "kubernetes.io/serviceaccount/token";
 
 /// The projected token, or else the automounted one, which an issuer may be set up to accept.
-pub(super) fn token_file(secrets: &Path) -> Result<PathBuf, Failure> {
+pub(super) fn token_file(secrets: &Path) -> Result<PathBuf, CliError> {
     let files = [secrets.join(PROJECTED), secrets.join(AUTOMOUNTED)];
     // Treat an inaccessible file as present, so that reading it reports the real error.
     let found = files.into_iter().find(|file| file.try_exists().unwrap_or(true));
-    found
-        .ok_or_else(|| Failure::local(format_args!("found no service account token: {}", remedy())))
+    found.ok_or_else(|| {
+        CliError::local(format_args!("found no service account token: {}", remedy()))
+    })
 }
 
 /// The likely reason why the token in this file was rejected.

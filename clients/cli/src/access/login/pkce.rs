@@ -3,12 +3,12 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use crate::Failure;
+use crate::CliError;
 
 /// 256 random bits, for a verifier, a state or a nonce.
-pub(super) fn random() -> Result<String, Failure> {
+pub(super) fn random() -> Result<String, CliError> {
     let mut bytes = [0; 32];
-    crypto::random(&mut bytes).map_err(Failure::local)?;
+    crypto::random(&mut bytes).map_err(CliError::local)?;
     Ok(URL_SAFE_NO_PAD.encode(bytes))
 }
 

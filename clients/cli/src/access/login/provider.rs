@@ -8,9 +8,9 @@ use serde::de::DeserializeOwned;
 use wire::LoginIssuer;
 
 use super::proxy;
-use crate::{Failure, display::printable};
+use crate::{CliError, display::printable};
 
-pub(super) struct Provider {
+pub(super) struct OidcProvider {
     web: Web,
     pub(super) client_id: String,
     /// Google requires a client secret even from public clients, for which it is not confidential.
@@ -33,13 +33,13 @@ pub(super) struct Endpoints {
 
 /// An OAuth 2.0 error response (RFC 6749, 5.2).
 #[derive(Debug, Deserialize)]
-pub(super) struct Refusal {
+pub(super) struct OAuthError {
     pub(super) error: String,
     pub(super) error_description: Option<String>,
 }
 
-impl From<Refusal> for Failure {
-    fn from(Refusal { error, error_description }: Refusal) -> Self {
+impl From<OAuthError> for CliError {
+    fn from(OAuthError { error, error_description }: OAuthError) -> Self {
         let why = error_description.map(|why| format!(": {why}")).unwrap_or_default();
         let is_about_client = error.ends_with("_client") || why.contains("client_secret");
         let advice = if is_about_client {
@@ -47,19 +47,19 @@ impl From<Refusal> for Failure {
         } else {
             ""
         };
-        let said = format!("the identity provider refused the login: {error}{why}{advice}");
-        Self::local(printable::line(&said))
+        let message = format!("the identity provider refused the login: {error}{why}{advice}");
+        Self::local(printable::line(&message))
     }
 }
 
-impl Provider {
-    pub(super) async fn discover(issuer: LoginIssuer, ca: Option<&Path>) -> Result<Self, Failure> {
+impl OidcProvider {
+    pub(super) async fn discover(issuer: LoginIssuer, ca: Option<&Path>) -> Result<Self, CliError> {
         let LoginIssuer { url, client_id, client_secret, mut scopes, .. } = issuer;
         let web = Web::new(ca)?.with_proxy(proxy::from_environment);
         let document = format!("{}/.well-known/openid-configuration", url.trim_end_matches('/'));
         let endpoints: Endpoints = read(&web.get(&document).await?)??;
         if endpoints.issuer != url {
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "{document} belongs to the issuer {:?}, but the cluster expects {url:?}",
                 endpoints.issuer
             )));
@@ -78,7 +78,7 @@ impl Provider {
         &self,
         url: &str,
         fields: &[(&str, &str)],
-    ) -> Result<Response, Failure> {
+    ) -> Result<Response, CliError> {
         let mut fields = [fields, &[("client_id", &self.client_id)]].concat();
         fields.extend(self.client_secret.as_deref().map(|secret| ("client_secret", secret)));
         Ok(self.web.post(url, &fields).await?)
@@ -88,14 +88,14 @@ impl Provider {
     pub(super) async fn redeem(
         &self,
         grant: &[(&str, &str)],
-    ) -> Result<Result<String, Refusal>, Failure> {
+    ) -> Result<Result<String, OAuthError>, CliError> {
         #[derive(Deserialize)]
         struct Tokens {
             id_token: Option<String>,
         }
         match read(&self.post(&self.endpoints.token, grant).await?)? {
             Ok(Tokens { id_token: Some(token) }) => Ok(Ok(token)),
-            Ok(Tokens { id_token: None }) => Err(Failure::local(
+            Ok(Tokens { id_token: None }) => Err(CliError::local(
                 "the identity provider gave no ID token: its client must allow the scope `openid`",
             )),
             Err(refusal) => Ok(Err(refusal)),
@@ -104,7 +104,9 @@ impl Provider {
 }
 
 /// Parses a response from the provider. Errors never quote the body, which may contain tokens.
-pub(super) fn read<T: DeserializeOwned>(answer: &Response) -> Result<Result<T, Refusal>, Failure> {
+pub(super) fn read<T: DeserializeOwned>(
+    answer: &Response,
+) -> Result<Result<T, OAuthError>, CliError> {
     // Some providers return errors with status 200.
     if let Ok(refusal) = serde_json::from_slice(&answer.body) {
         return Ok(Err(refusal));
@@ -112,7 +114,7 @@ pub(super) fn read<T: DeserializeOwned>(answer: &Response) -> Result<Result<T, R
     let Response { address, status, .. } = answer;
     let value = status.is_success().then(|| serde_json::from_slice(&answer.body).ok()).flatten();
     value.map(Ok).ok_or_else(|| {
-        Failure::local(format_args!(
+        CliError::local(format_args!(
             "{address} answered {status}, which is not a valid OIDC response"
         ))
     })

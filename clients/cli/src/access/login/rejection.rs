@@ -7,11 +7,11 @@ use serde_json::Value;
 use wire::{Code, Login, LoginMethod, Span, Time};
 
 use super::kubernetes;
-use crate::{Failure, access::jwt, display::printable, display::tip};
+use crate::{CliError, access::jwt, display::printable, display::tip};
 
 /// Adds login-specific tips to an authentication error, in place of the usual advice to set a
 /// token. `file` is the JWT's source.
-pub(super) fn explain(mut error: client::Error, login: &Login, file: Option<&Path>) -> Failure {
+pub(super) fn explain(mut error: client::Error, login: &Login, file: Option<&Path>) -> CliError {
     match &mut error {
         client::Error::Problem(problem) if problem.code == Code::Unauthenticated => {
             problem.detail = Some("the cluster rejected the login".to_owned());
@@ -35,7 +35,7 @@ pub(super) fn explain(mut error: client::Error, login: &Login, file: Option<&Pat
             "the secret may be expired, used up, revoked or bound to other networks: see `machine show`".to_owned()
         }
     });
-    Failure::Advised { error, tip: tips.join("\ntip: ") }
+    CliError::WithTip { error, tip: tips.join("\ntip: ") }
 }
 
 /// Describes the JWT claims that most often mismatch the issuer's settings.

@@ -18,7 +18,7 @@ use super::callback::{Query, fields};
 use super::*;
 
 #[derive(Default)]
-struct Script {
+struct MockProvider {
     url: String,
     /// The responses that the token endpoint returns, in order.
     answers: VecDeque<Value>,
@@ -28,7 +28,7 @@ struct Script {
     device_form: Query,
 }
 
-impl Script {
+impl MockProvider {
     fn answer(&mut self, path: &str, body: &[u8]) -> Value {
         let url = &self.url;
         match path {
@@ -64,10 +64,10 @@ fn issuer(name: &str, url: &str) -> LoginIssuer {
     }
 }
 
-async fn provider() -> (Provider, Arc<Mutex<Script>>) {
+async fn provider() -> (OidcProvider, Arc<Mutex<MockProvider>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    let script = Arc::new(Mutex::new(Script { url: url.clone(), ..Script::default() }));
+    let script = Arc::new(Mutex::new(MockProvider { url: url.clone(), ..MockProvider::default() }));
     let shared = script.clone();
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
@@ -84,63 +84,63 @@ async fn provider() -> (Provider, Arc<Mutex<Script>>) {
             let _ = server.keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
         }
     });
-    (Provider::discover(issuer("id", &url), None).await.unwrap(), script)
+    (OidcProvider::discover(issuer("id", &url), None).await.unwrap(), script)
 }
 
 /// Simulates a browser login that redirects with the query `answer`, after an idle connection and a
 /// forged callback. `nonce` overrides the ID token's nonce.
-async fn in_a_browser(
+async fn browser_login(
     answer: &str,
     nonce: Option<&str>,
-) -> (Result<String, Failure>, Query, Vec<Query>) {
+) -> (Result<String, CliError>, Query, Vec<Query>) {
     let (provider, script) = provider().await;
     let (sender, receiver) = tokio::sync::oneshot::channel();
     let browse = async {
         let url: String = receiver.await.unwrap();
-        let asked = fields(url.split_once('?').unwrap().1);
-        let token = jwt::unsigned(&json!({"nonce": nonce.unwrap_or(&asked["nonce"])}));
+        let requested = fields(url.split_once('?').unwrap().1);
+        let token = jwt::unsigned(&json!({"nonce": nonce.unwrap_or(&requested["nonce"])}));
         script.lock().unwrap().answers.push_back(json!({"id_token": token}));
-        let (web, back) = (Web::new(None).unwrap(), &asked["redirect_uri"]);
+        let (web, back) = (Web::new(None).unwrap(), &requested["redirect_uri"]);
         let address = Web::check(back).unwrap().authority().unwrap().to_string();
         let _silent = TcpStream::connect(address).await.unwrap();
         assert_eq!(web.get(&format!("{back}?code=bad&state=other")).await.unwrap().status, 400);
-        let page = web.get(&format!("{back}?{answer}&state={}", asked["state"])).await.unwrap();
+        let page = web.get(&format!("{back}?{answer}&state={}", requested["state"])).await.unwrap();
         assert_eq!(page.status, 200);
-        asked
+        requested
     };
     let login = browser::id_token(&provider, 0, |url| sender.send(url.to_owned()).unwrap());
-    let (token, asked) = tokio::join!(login, browse);
+    let (token, requested) = tokio::join!(login, browse);
     let forms = script.lock().unwrap().forms.clone();
-    (token, asked, forms)
+    (token, requested, forms)
 }
 
 #[tokio::test]
 async fn a_code_is_redeemed_with_the_verifier_of_its_challenge() {
-    let (token, asked, forms) = in_a_browser("code=a%2Fb", None).await;
-    assert_eq!(jwt::claims(&token.unwrap()).unwrap()["nonce"], asked["nonce"]);
-    assert_eq!((&*asked["scope"], &*asked["tenant"]), ("openid groups", "1"));
+    let (token, requested, forms) = browser_login("code=a%2Fb", None).await;
+    assert_eq!(jwt::claims(&token.unwrap()).unwrap()["nonce"], requested["nonce"]);
+    assert_eq!((&*requested["scope"], &*requested["tenant"]), ("openid groups", "1"));
     let [form] = &forms[..] else { panic!("{forms:?}") };
-    assert_eq!((&*form["code"], &form["redirect_uri"]), ("a/b", &asked["redirect_uri"]));
+    assert_eq!((&*form["code"], &form["redirect_uri"]), ("a/b", &requested["redirect_uri"]));
     let challenge = URL_SAFE_NO_PAD.encode(crypto::sha256(form["code_verifier"].as_bytes()));
-    assert_eq!(challenge, asked["code_challenge"]);
+    assert_eq!(challenge, requested["code_challenge"]);
 }
 
 #[tokio::test]
-async fn what_is_not_of_this_login_is_not_taken() {
+async fn mismatched_or_denied_callback_is_rejected() {
     for (answer, nonce, why, redeemed) in [
         ("code=a", Some("other"), "another nonce", 1),
         ("code=a&iss=https://other.example", None, "another identity provider", 0),
         ("error=access_denied&error_description=no%0A%1B", None, "access_denied: no\\n\\u{1b}", 0),
     ] {
-        let (token, _, forms) = in_a_browser(answer, nonce).await;
-        let said = token.unwrap_err().to_string();
-        assert!(said.contains(why), "{said}");
+        let (token, _, forms) = browser_login(answer, nonce).await;
+        let message = token.unwrap_err().to_string();
+        assert!(message.contains(why), "{message}");
         assert_eq!(forms.len(), redeemed, "{answer}");
     }
 }
 
 #[tokio::test]
-async fn a_device_asks_no_more_often_and_no_longer_than_it_may() {
+async fn device_flow_respects_interval_and_expiry() {
     let error = |error: &str| json!({"error": error});
     let (pending, slow) = (|| error("authorization_pending"), || error("slow_down"));
     for (answers, expected_waits, end) in [
@@ -157,8 +157,9 @@ async fn a_device_asks_no_more_often_and_no_longer_than_it_may() {
             waits.push(time.as_secs());
             std::future::ready(())
         };
-        let said = device::id_token(&provider, sleep).await.unwrap_or_else(|why| why.to_string());
-        assert!(said.contains(end), "{said}");
+        let message =
+            device::id_token(&provider, sleep).await.unwrap_or_else(|why| why.to_string());
+        assert!(message.contains(end), "{message}");
         assert_eq!(waits, expected_waits, "{end}");
     }
 }
@@ -171,10 +172,10 @@ async fn the_device_flow_sends_pkce_and_the_issuers_client_secret() {
             client_secret: secret.clone(),
             ..issuer("id", &provider.endpoints.issuer)
         };
-        let provider = Provider::discover(issuer, None).await.unwrap();
+        let provider = OidcProvider::discover(issuer, None).await.unwrap();
         script.lock().unwrap().answers.push_back(json!({"id_token": "t"}));
         device::id_token(&provider, |_| std::future::ready(())).await.unwrap();
-        let Script { forms, device_form, .. } = &*script.lock().unwrap();
+        let MockProvider { forms, device_form, .. } = &*script.lock().unwrap();
         let challenge =
             URL_SAFE_NO_PAD.encode(crypto::sha256(forms[0]["code_verifier"].as_bytes()));
         assert_eq!(device_form["code_challenge"], challenge);
@@ -189,15 +190,15 @@ async fn the_device_flow_sends_pkce_and_the_issuers_client_secret() {
 async fn a_provider_must_be_the_one_that_the_cluster_names() {
     let (provider, _) = provider().await;
     let other = issuer("id", &format!("{}/other", provider.endpoints.issuer));
-    let said = Provider::discover(other, None).await.err().unwrap().to_string();
-    assert!(said.contains("but the cluster expects"), "{said}");
+    let message = OidcProvider::discover(other, None).await.err().unwrap().to_string();
+    assert!(message.contains("but the cluster expects"), "{message}");
 }
 
 #[test]
 fn one_of_several_issuers_has_to_be_named() {
-    let chosen = |names: &[&str], asked| {
+    let chosen = |names: &[&str], requested| {
         let issuers = names.iter().map(|name| issuer(name, "")).collect();
-        choose(issuers, asked).map_or_else(|why| why.to_string(), |issuer| issuer.name)
+        choose(issuers, requested).map_or_else(|why| why.to_string(), |issuer| issuer.name)
     };
     assert_eq!(chosen(&["a"], None), "a");
     assert_eq!(chosen(&["a", "b"], Some("a")), "a");

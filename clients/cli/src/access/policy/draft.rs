@@ -9,21 +9,25 @@ use unicode_width::UnicodeWidthStr;
 use wire::{Policy, PolicyError};
 
 use crate::display::output::notice;
-use crate::display::target::STANDARD;
-use crate::{Failure, display::printable, input::source};
+use crate::display::target::STDIO_PATH;
+use crate::{CliError, display::printable, input::source};
 
-pub(super) struct Draft {
+pub(super) struct PolicySource {
     name: String,
     pub(super) text: String,
 }
 
-impl Draft {
-    pub(super) fn read(file: &Path) -> Result<Self, Failure> {
-        let text = files::read_text(source::named(file)).map_err(Failure::unread)?.to_string();
-        let name =
-            if file.as_os_str() == STANDARD { "stdin".into() } else { file.display().to_string() };
+impl PolicySource {
+    pub(super) fn read(file: &Path) -> Result<Self, CliError> {
+        let text =
+            files::read_text(source::resolve_path(file)).map_err(CliError::unreadable)?.to_string();
+        let name = if file.as_os_str() == STDIO_PATH {
+            "stdin".into()
+        } else {
+            file.display().to_string()
+        };
         if text.len() > POLICY_TEXT_MAX {
-            return Err(Failure::local(format_args!(
+            return Err(CliError::local(format_args!(
                 "{name} has {} bytes, but a policy must have at most {POLICY_TEXT_MAX}: split it \
                  into several policies",
                 text.len()
@@ -39,7 +43,7 @@ impl Draft {
     pub(super) fn warn(&self, warnings: &[PolicyError]) {
         for warning in warnings {
             let mut located = String::new();
-            self.point(warning, &mut located);
+            self.write_excerpt(warning, &mut located);
             notice(format!("warning: {}", located.trim_start()));
         }
     }
@@ -51,14 +55,14 @@ impl Draft {
         {
             let mut detail = problem.title.clone();
             for one in &problem.errors {
-                self.point(one, &mut detail);
+                self.write_excerpt(one, &mut detail);
             }
             problem.detail = Some(detail);
         }
         error
     }
 
-    fn point(&self, PolicyError { offset, message }: &PolicyError, out: &mut String) {
+    fn write_excerpt(&self, PolicyError { offset, message }: &PolicyError, out: &mut String) {
         let (before, after) = self.text.split_at(self.text.floor_char_boundary(*offset as usize));
         let line = before.matches('\n').count() + 1;
         let left = before.rsplit('\n').next().unwrap_or_default();
@@ -76,10 +80,11 @@ mod tests {
 
     #[test]
     fn a_caret_stands_under_the_place_of_an_error() {
-        let draft = Draft { name: "p.cedar".into(), text: "// a\r\n\t\"鍵\" == x;\r\n".into() };
+        let draft =
+            PolicySource { name: "p.cedar".into(), text: "// a\r\n\t\"鍵\" == x;\r\n".into() };
         let pointed = |offset| {
             let mut out = String::new();
-            draft.point(&PolicyError { offset, message: "why".into() }, &mut out);
+            draft.write_excerpt(&PolicyError { offset, message: "why".into() }, &mut out);
             out
         };
         assert_eq!(pointed(16), "\np.cedar:2:9: why\n      \"鍵\" == x;\n              ^");

@@ -6,13 +6,13 @@ use clap::Args;
 use client::Client;
 use wire::{ChangedCall, DraftPolicy, PolicyTest, TestPolicy, Time};
 
-use super::draft::Draft;
+use super::draft::PolicySource;
 use crate::display::output::{facts, list, or_dash, rows};
 use crate::display::page::Page;
-use crate::{Failure, Global, access::binding, input::values};
+use crate::{CliError, GlobalOptions, access::binding, input::values};
 
 #[derive(Args, Debug)]
-pub struct Trial {
+pub struct TestOptions {
     /// Simulate creating or replacing this policy; repeatable
     #[arg(long, value_name = "ID=FILE", value_parser = named_file, required_unless_present = "delete")]
     put: Vec<(String, PathBuf)>,
@@ -26,14 +26,14 @@ pub struct Trial {
     #[arg(long, value_name = "TIME", value_parser = values::ago)]
     since: Option<Time>,
     #[command(flatten)]
-    pub(super) scope: binding::Scope,
+    pub(super) scope: binding::ScopeOption,
 }
 
-impl Trial {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+impl TestOptions {
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
         let Self { put, delete, last, since, scope } = self;
         let drafts =
-            put.iter().map(|(_, file)| Draft::read(file)).collect::<Result<Vec<_>, _>>()?;
+            put.iter().map(|(_, file)| PolicySource::read(file)).collect::<Result<Vec<_>, _>>()?;
         let put = put.into_iter().zip(&drafts);
         let put =
             put.map(|((id, _), draft)| DraftPolicy { id, text: draft.text.clone() }).collect();

@@ -12,49 +12,49 @@ use crate::display::output::notice;
 const LISTED_MAX: usize = 20;
 
 #[derive(Debug, Default)]
-struct Traces {
+struct PrincipalFootprint {
     /// Suggested commands that revoke the tokens and machines created by the principal.
     commands: Vec<String>,
     is_known: bool,
     /// Whether the search covered all tokens and bindings in the namespaces that the caller can
     /// list.
-    is_whole: bool,
+    is_complete: bool,
     /// The ids of machines that the principal created or made secrets for. `None` if the audit log,
     /// the only source, cannot be read.
     machines: Option<BTreeSet<String>>,
 }
 
-pub(super) async fn tell(client: &Client, principal: &str) {
+pub(super) async fn report(client: &Client, principal: &str) {
     // Audit records and token owners refer to a machine by id, so resolve its name.
     let machine = match principal.strip_prefix("machine:") {
-        Some(name) => client.with_deadline(namespace_scan::PATIENCE).machine(name).await.ok(),
+        Some(name) => client.with_deadline(namespace_scan::SCAN_TIMEOUT).machine(name).await.ok(),
         None => None,
     };
     let principal = machine.as_ref().map_or(principal, |it| &it.principal);
-    for remark in Traces::of(client, principal).await.remarks(principal) {
+    for remark in PrincipalFootprint::collect(client, principal).await.warnings(principal) {
         notice(remark);
     }
 }
 
-impl Traces {
-    async fn of(client: &Client, principal: &str) -> Self {
+impl PrincipalFootprint {
+    async fn collect(client: &Client, principal: &str) -> Self {
         // A token or machine is known to exist, because the cluster would have rejected the
         // revocation otherwise.
         let is_known = principal.starts_with("token:") || principal.starts_with("machine:");
-        let mut traces = Self { is_known, is_whole: true, ..Self::default() };
+        let mut traces = Self { is_known, is_complete: true, ..Self::default() };
         let cluster = async {
             let client = client.without_namespace();
             let bindings = client.bindings(&Place::Cluster, Some(principal), None).await;
             traces.is_known |= bindings.is_ok_and(|all| !all.is_empty());
             traces.machines = traces.read_log(&client, principal).await.ok();
         };
-        drop(tokio::time::timeout(namespace_scan::PATIENCE, cluster).await);
+        drop(tokio::time::timeout(namespace_scan::SCAN_TIMEOUT, cluster).await);
         let is_through = namespace_scan::each(client, async |client, namespace| {
-            let looked = traces.look(client, namespace, principal).await;
-            traces.is_whole &= looked.is_ok();
+            let looked = traces.search_namespace(client, namespace, principal).await;
+            traces.is_complete &= looked.is_ok();
         })
         .await;
-        traces.is_whole &= is_through;
+        traces.is_complete &= is_through;
         traces
     }
 
@@ -76,7 +76,7 @@ impl Traces {
         let mut machines = BTreeSet::new();
         for action in ["create_machine", "create_machine_secret"] {
             let found = search(Some(action), wire::PAGE_SIZE_MAX).await?;
-            self.is_whole &= found.next_page_token.is_none();
+            self.is_complete &= found.next_page_token.is_none();
             machines.extend(
                 found.entries.into_iter().filter_map(|mut it| it.details.remove("machine")),
             );
@@ -84,7 +84,7 @@ impl Traces {
         Ok(machines)
     }
 
-    async fn look(
+    async fn search_namespace(
         &mut self,
         client: &Client,
         namespace: &str,
@@ -93,7 +93,7 @@ impl Traces {
         let is_it = |name: &Option<String>| name.as_deref() == Some(principal);
         for token in client.all_tokens().await?.iter().filter(|token| is_it(&token.owner)) {
             self.is_known = true;
-            if stays(token) {
+            if survives_revocation(token) {
                 // Omit the token's name: the revoked principal chose it, and this line will be
                 // pasted into a shell.
                 self.commands.push(format!("token revoke {} --namespace {namespace}", token.id));
@@ -111,9 +111,9 @@ impl Traces {
         Ok(())
     }
 
-    fn remarks(&self, principal: &str) -> Vec<String> {
+    fn warnings(&self, principal: &str) -> Vec<String> {
         let mut remarks = Vec::new();
-        if !self.is_known && self.is_whole {
+        if !self.is_known && self.is_complete {
             let record = if self.machines.is_some() { ", audit record" } else { "" };
             remarks.push(format!(
                 "warning: you can see no binding{record} or session of {principal}: check the name, also for upper and lower case"
@@ -130,7 +130,7 @@ impl Traces {
                 "warning: {all} tokens and machines that it made stay valid. Revoke these, then run this again:{lines}"
             ),
         });
-        if !self.is_whole {
+        if !self.is_complete {
             remarks.push(
                 "warning: not every namespace was searched: see OWNER in `token list -o wide --namespace NAME`"
                     .to_owned(),
@@ -147,7 +147,7 @@ impl Traces {
 
 /// Returns whether a token stays valid after its creator is revoked. Child tokens do not: they end
 /// with their parent.
-fn stays(token: &Token) -> bool {
+fn survives_revocation(token: &Token) -> bool {
     token.parent.is_none() && token.expires_at.is_none_or(|end| end > Time::now())
 }
 
@@ -156,11 +156,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_list_is_cut_and_a_partial_look_blames_no_name() {
+    fn long_list_is_truncated_and_partial_search_suggests_no_typo() {
         let commands = (0..25).map(|n| format!("token revoke {n}")).collect();
-        let told = Traces { commands, ..Traces::default() }.remarks("user:a/b").join("\n");
-        assert_eq!(told.matches("strongroom token revoke").count(), LISTED_MAX);
-        assert!(told.contains("25 tokens") && told.contains("not every namespace"), "{told}");
-        assert!(!told.contains("check the name"), "{told}");
+        let output = PrincipalFootprint { commands, ..PrincipalFootprint::default() }
+            .warnings("user:a/b")
+            .join("\n");
+        assert_eq!(output.matches("strongroom token revoke").count(), LISTED_MAX);
+        assert!(output.contains("25 tokens") && output.contains("not every namespace"), "{output}");
+        assert!(!output.contains("check the name"), "{output}");
     }
 }

@@ -4,17 +4,18 @@ use std::time::Duration;
 
 use wire::{Time, Token, TokenRole, Word};
 
-use crate::display::output::some_of;
+use crate::display::output::abbreviated_list;
 
 /// The time limit for token lookups that are only needed for warnings.
-pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) fn about(tokens: &[Token], now: Time) -> Vec<String> {
     let mut remarks = Vec::new();
     let endless = tokens.iter().filter(|token| token.expires_at.is_none());
-    let (first, others): (Vec<&Token>, Vec<&Token>) = endless.partition(|token| is_first(token));
+    let (first, others): (Vec<&Token>, Vec<&Token>) =
+        endless.partition(|token| is_bootstrap_token(token));
     if let Some(token) = first.first() {
-        let alone = is_last_maker(tokens, &token.id, now);
+        let alone = is_last_token_creator(tokens, &token.id, now);
         let others = if alone { "make others with `token create`, then " } else { "" };
         remarks.push(format!(
             "the bootstrap token has every role and never expires: {others}revoke it with `token revoke {}`",
@@ -23,13 +24,14 @@ pub(crate) fn about(tokens: &[Token], now: Time) -> Vec<String> {
     }
     // Skip child tokens, which expire with their parent.
     let others = others.iter().filter(|token| token.parent.is_none());
-    let names = some_of(&others.map(|token| format!("{:?}", token.name)).collect::<Vec<_>>());
+    let names =
+        abbreviated_list(&others.map(|token| format!("{:?}", token.name)).collect::<Vec<_>>());
     remarks.extend(names.map(|names| format!("these tokens never expire: {names}")));
     remarks
 }
 
 /// Returns whether `id` is the only valid token that can create other tokens.
-pub(super) fn is_last_maker(tokens: &[Token], id: &str, now: Time) -> bool {
+pub(super) fn is_last_token_creator(tokens: &[Token], id: &str, now: Time) -> bool {
     let makes = |role: &Word<TokenRole>| *role == TokenRole::Operator || *role == TokenRole::Admin;
     let mut makers = tokens
         .iter()
@@ -57,7 +59,7 @@ pub(super) fn is_alive(token: &Token, now: Time) -> bool {
 }
 
 /// Returns whether this is the initial token created when the cluster was bootstrapped.
-fn is_first(token: &Token) -> bool {
+fn is_bootstrap_token(token: &Token) -> bool {
     token.name == "bootstrap"
         && TokenRole::FIRST_FOUR.iter().all(|role| token.roles.contains(&(*role).into()))
 }
@@ -81,7 +83,7 @@ mod tests {
     const NOW: Time = Time(1000);
 
     #[test]
-    fn the_first_token_and_those_without_an_end_are_told() {
+    fn warns_about_bootstrap_and_non_expiring_tokens() {
         let first = token("f", "bootstrap", TokenRole::FIRST_FOUR, None);
         let alone = about(std::slice::from_ref(&first), NOW);
         assert!(
@@ -92,9 +94,9 @@ mod tests {
         assert!(!about(&[first, operator.clone()], NOW)[0].contains("make others"));
 
         let endless = (0..7).map(|n| token(&n.to_string(), &format!("ci-{n}"), &[], None));
-        let told = about(&endless.chain([operator]).collect::<Vec<_>>(), NOW);
+        let warnings = about(&endless.chain([operator]).collect::<Vec<_>>(), NOW);
         let names = r#""ci-0", "ci-1", "ci-2", "ci-3", "ci-4" and 2 more"#;
-        assert_eq!(told, [format!("these tokens never expire: {names}")]);
+        assert_eq!(warnings, [format!("these tokens never expire: {names}")]);
         // The name alone does not make a token the bootstrap token.
         let named = about(&[token("n", "bootstrap", &[TokenRole::User], None)], NOW);
         assert_eq!(named, [r#"these tokens never expire: "bootstrap""#]);
@@ -114,18 +116,22 @@ mod tests {
         let bindings = [TokenRole::Admin, TokenRole::User, TokenRole::Admin].map(binding).into();
         let admin = Token { bindings, ..token("1", "a", &[TokenRole::User], None) };
         assert_eq!(roles(&admin), [TokenRole::User, TokenRole::Admin]);
-        assert!(is_last_maker(&[admin], "1", NOW));
+        assert!(is_last_token_creator(&[admin], "1", NOW));
     }
 
     #[test]
-    fn only_operators_that_are_still_good_make_tokens() {
+    fn only_unexpired_operators_count_as_token_creators() {
         let operator = |id, end| token(id, "o", &[TokenRole::Operator], end);
         let auditor = token("a", "a", &[TokenRole::Auditor], None);
         let tokens = [operator("1", None), operator("2", Some(999)), auditor];
-        assert!(is_last_maker(&tokens, "1", NOW));
-        assert!(!is_last_maker(&tokens, "2", NOW), "another one is left");
-        assert!(!is_last_maker(&tokens, "a", NOW));
-        assert!(!is_last_maker(&[operator("1", None), operator("2", Some(1001))], "1", NOW));
-        assert!(!is_last_maker(&[], "1", NOW));
+        assert!(is_last_token_creator(&tokens, "1", NOW));
+        assert!(!is_last_token_creator(&tokens, "2", NOW), "another one is left");
+        assert!(!is_last_token_creator(&tokens, "a", NOW));
+        assert!(!is_last_token_creator(
+            &[operator("1", None), operator("2", Some(1001))],
+            "1",
+            NOW
+        ));
+        assert!(!is_last_token_creator(&[], "1", NOW));
     }
 }

@@ -6,32 +6,32 @@ use clap::Args;
 use client::{Client, Place};
 use wire::{Code, Time, Token, TokenRole};
 
-use super::remarks::{PATIENCE, is_last_maker, roles};
-use super::selector::{Which, locate};
+use super::remarks::{LOOKUP_TIMEOUT, is_last_token_creator, roles};
+use super::selector::{TokenSelector, locate};
 use crate::display::output::{confirm, notice};
-use crate::{Failure, Global};
+use crate::{CliError, GlobalOptions};
 
 #[derive(Args, Debug)]
 pub struct Revoke {
     #[command(flatten)]
-    which: Which,
+    which: TokenSelector,
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
 }
 
 impl Revoke {
-    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
-        let hasty = client.with_deadline(PATIENCE);
+    pub(super) async fn run(self, client: &Client, global: &GlobalOptions) -> Result<(), CliError> {
+        let quick_client = client.with_deadline(LOOKUP_TIMEOUT);
         let tokens = if self.which.is_by_name() {
             client.all_tokens().await?
         } else {
             // With an id, the list is optional: the caller may not be allowed to list tokens, and a
             // revocation must not be delayed.
-            hasty.all_tokens().await.unwrap_or_default()
+            quick_client.all_tokens().await.unwrap_or_default()
         };
         let id = self.which.id(&tokens, client, global)?;
-        if let Some(last) = what_is_lost(&hasty, &tokens, &id).await {
+        if let Some(last) = lockout_warning(&quick_client, &tokens, &id).await {
             if io::stdin().is_terminal() {
                 confirm(&format!("Revoke {id}? {last}."), self.yes)?;
             } else {
@@ -58,12 +58,12 @@ impl Revoke {
     }
 }
 
-async fn what_is_lost(client: &Client, tokens: &[Token], id: &str) -> Option<&'static str> {
+async fn lockout_warning(client: &Client, tokens: &[Token], id: &str) -> Option<&'static str> {
     // Other namespaces cannot be locked out, because cluster admins can create tokens for them.
     if client.namespace_name().is_some_and(|name| name != model_types::Namespace::DEFAULT) {
         return None;
     }
-    if is_last_maker(tokens, id, Time::now()) {
+    if is_last_token_creator(tokens, id, Time::now()) {
         return Some("it is the last token that can make others");
     }
     tokens

@@ -3,17 +3,17 @@
 
 use model_types::TokenId;
 
-use crate::Failure;
+use crate::CliError;
 
 /// A credential found in an argument, classified by its prefix.
-pub(crate) enum Secret<'a> {
+pub(crate) enum PastedCredential<'a> {
     Token { id: TokenId, text: &'a str },
     Machine(TokenId),
     Join(TokenId),
     Jwt,
 }
 
-impl<'a> Secret<'a> {
+impl<'a> PastedCredential<'a> {
     /// Finds `<prefix>.<id>.<secret>` or a JWT, also within a header, an assignment or JSON.
     pub(crate) fn find(argument: &'a str) -> Option<Self> {
         Self::find_all(argument).next()
@@ -34,14 +34,14 @@ impl<'a> Secret<'a> {
 
     /// Returns the API token's id. For another kind of credential, the error names the command that
     /// revokes it.
-    pub(crate) fn token_id(&self) -> Result<TokenId, Failure> {
+    pub(crate) fn token_id(&self) -> Result<TokenId, CliError> {
         let (kind, command) = match self {
             Self::Token { id, .. } => return Ok(*id),
             Self::Machine(id) => ("a machine secret", format!("machine secret revoke NAME {id}")),
             Self::Join(id) => ("a join token", format!("cluster revoke-join-token {id}")),
             Self::Jwt => ("a JWT", "credential refuse FILE".to_owned()),
         };
-        Err(Failure::Unfit(format!(
+        Err(CliError::Rejected(format!(
             "this is {kind}, not an API token; to revoke it, run `strongroom {command}`"
         )))
     }
@@ -49,9 +49,13 @@ impl<'a> Secret<'a> {
 
 /// The id within a credential. Any other argument is returned unchanged.
 pub(crate) fn id_of(argument: String) -> String {
-    match Secret::find(&argument) {
-        Some(Secret::Token { id, .. } | Secret::Machine(id) | Secret::Join(id)) => id.to_string(),
-        Some(Secret::Jwt) | None => argument,
+    match PastedCredential::find(&argument) {
+        Some(
+            PastedCredential::Token { id, .. }
+            | PastedCredential::Machine(id)
+            | PastedCredential::Join(id),
+        ) => id.to_string(),
+        Some(PastedCredential::Jwt) | None => argument,
     }
 }
 
@@ -64,16 +68,16 @@ mod tests {
         let id = TokenId([0xab; 16]);
         for around in ["#", "\u{feff}#\r\n", "Bearer #", "export T='#'", "{\"token\":\"#\"}"] {
             let pasted = around.replace('#', &format!("sr.{id}.hid-_den"));
-            assert_eq!(Secret::find(&pasted).unwrap().token_id().unwrap(), id);
+            assert_eq!(PastedCredential::find(&pasted).unwrap().token_id().unwrap(), id);
         }
         for (prefix, kind) in [("srm", "machine secret"), ("sj", "join token"), ("eyJh", "JWT")] {
-            let error = Secret::find(&format!("{prefix}.{id}.hidden"))
+            let error = PastedCredential::find(&format!("{prefix}.{id}.hidden"))
                 .unwrap()
                 .token_id()
                 .unwrap_err()
                 .to_string();
             assert!(error.contains(kind) && !error.contains("hidden"), "{error}");
         }
-        assert!(Secret::find("sr.deploy.prod").is_none());
+        assert!(PastedCredential::find("sr.deploy.prod").is_none());
     }
 }

@@ -6,12 +6,12 @@ use wire::{Time, Token};
 use zeroize::Zeroizing;
 
 use super::remarks::is_alive;
-use super::secret::Secret;
-use crate::display::output::some_of;
-use crate::{Failure, Global, access::namespace_scan, display::tip};
+use super::secret::PastedCredential;
+use crate::display::output::abbreviated_list;
+use crate::{CliError, GlobalOptions, access::namespace_scan, display::tip};
 
 #[derive(Args, Debug)]
-pub struct Which {
+pub struct TokenSelector {
     /// The id of the token, its name, or the token itself
     #[arg(value_name = "ID", required_unless_present = "own")]
     id: Option<String>,
@@ -20,15 +20,17 @@ pub struct Which {
     own: bool,
 }
 
-impl Which {
+impl TokenSelector {
     /// Returns whether the argument is a name, which must be looked up in the token list.
     pub(super) fn is_by_name(&self) -> bool {
-        self.id.as_deref().is_some_and(|it| plain_id(it).is_none() && Secret::find(it).is_none())
+        self.id
+            .as_deref()
+            .is_some_and(|it| plain_id(it).is_none() && PastedCredential::find(it).is_none())
     }
 
     /// Returns the full secret token, if the user passed that instead of an id.
     pub(super) fn secret(&self) -> Option<&str> {
-        if let Secret::Token { text, .. } = Secret::find(self.id.as_deref()?)? {
+        if let PastedCredential::Token { text, .. } = PastedCredential::find(self.id.as_deref()?)? {
             Some(text)
         } else {
             None
@@ -39,28 +41,30 @@ impl Which {
         &self,
         tokens: &[Token],
         client: &Client,
-        global: &Global,
-    ) -> Result<String, Failure> {
+        global: &GlobalOptions,
+    ) -> Result<String, CliError> {
         let Some(given) = &self.id else { return own_id(client, global) };
-        let mut ids =
-            Secret::find_all(given).map(|it| it.token_id()).collect::<Result<Vec<_>, _>>()?;
+        let mut ids = PastedCredential::find_all(given)
+            .map(|it| it.token_id())
+            .collect::<Result<Vec<_>, _>>()?;
         ids.dedup();
         match ids[..] {
             [] => find(tokens, plain_id(given).unwrap_or(given), Time::now()),
             [id] => Ok(id.to_string()),
-            _ => Err(Failure::local("the argument contains several tokens: give one at a time")),
+            _ => Err(CliError::local("the argument contains several tokens: give one at a time")),
         }
     }
 }
 
 /// Adds a tip to a "not found" error if the token or session exists in another namespace.
-pub(super) async fn locate(error: Error, asked: &str, client: &Client) -> Failure {
+pub(super) async fn locate(error: Error, requested: &str, client: &Client) -> CliError {
     let mut places = Vec::new();
     if tip::is_absent(&error) {
         namespace_scan::each(client, async |client, namespace| {
-            let has = |all: Vec<Token>| all.iter().any(|it| it.id == asked || it.name == asked);
+            let has =
+                |all: Vec<Token>| all.iter().any(|it| it.id == requested || it.name == requested);
             if client.all_tokens().await.is_ok_and(has)
-                || is_id(asked) && client.sessions().await.is_ok_and(has)
+                || is_id(requested) && client.sessions().await.is_ok_and(has)
             {
                 places.push(format!("--namespace {namespace}"));
             }
@@ -71,8 +75,9 @@ pub(super) async fn locate(error: Error, asked: &str, client: &Client) -> Failur
     // name.
     let own = client.namespace_name().unwrap_or(model_types::Namespace::DEFAULT);
     places.retain(|place| *place != format!("--namespace {own}"));
-    Failure::from(error).advised(|_| {
-        some_of(&places).map(|places| format!("it is not in the namespace {own}: use {places}"))
+    CliError::from(error).with_tip(|_| {
+        abbreviated_list(&places)
+            .map(|places| format!("it is not in the namespace {own}: use {places}"))
     })
 }
 
@@ -87,20 +92,20 @@ fn is_id(text: &str) -> bool {
 
 /// Resolves an id or a name to an id, preferring ids. An unknown value is passed through for the
 /// cluster to reject.
-fn find(tokens: &[Token], asked: &str, now: Time) -> Result<String, Failure> {
-    if tokens.iter().any(|token| token.id == asked) {
-        return Ok(asked.to_owned());
+fn find(tokens: &[Token], requested: &str, now: Time) -> Result<String, CliError> {
+    if tokens.iter().any(|token| token.id == requested) {
+        return Ok(requested.to_owned());
     }
     let named: Vec<_> =
-        tokens.iter().filter(|token| token.name == asked && is_alive(token, now)).collect();
+        tokens.iter().filter(|token| token.name == requested && is_alive(token, now)).collect();
     match named.as_slice() {
-        [] => Ok(asked.to_owned()),
+        [] => Ok(requested.to_owned()),
         [token] => Ok(token.id.clone()),
         several => {
             let lines = several.iter().map(|it| format!("\n  {} of {}", it.id, it.created_at));
             let lines: String = lines.collect();
-            Err(Failure::local(format_args!(
-                "{} tokens are called {asked:?}: name one by its id{lines}",
+            Err(CliError::local(format_args!(
+                "{} tokens are called {requested:?}: name one by its id{lines}",
                 several.len()
             )))
         }
@@ -108,14 +113,14 @@ fn find(tokens: &[Token], asked: &str, now: Time) -> Result<String, Failure> {
 }
 
 /// Extracts the id from the caller's own token, which has the form `sr.<id>.<secret>`.
-fn own_id(client: &Client, global: &Global) -> Result<String, Failure> {
+fn own_id(client: &Client, global: &GlobalOptions) -> Result<String, CliError> {
     let session = || global.session(client).map(|kept| Zeroizing::new(kept.token.clone()));
     let token =
-        global.token()?.or_else(session).ok_or_else(|| Failure::local("no token is given"))?;
+        global.token()?.or_else(session).ok_or_else(|| CliError::local("no token is given"))?;
     let mut parts = token.trim().split('.');
     match (parts.next(), parts.next(), parts.next(), parts.next()) {
         (Some("sr"), Some(id), Some(_), None) => Ok(id.to_owned()),
-        _ => Err(Failure::local("the credential is not a Strongroom token")),
+        _ => Err(CliError::local("the credential is not a Strongroom token")),
     }
 }
 
@@ -135,9 +140,10 @@ mod tests {
             // This token's name equals another token's id.
             token("6", "1", &[], None),
         ];
-        let find = |asked: &str| find(&tokens, asked, Time(1000)).map_err(|why| why.to_string());
-        for (asked, id) in [("1", "1"), ("ci", "1"), ("bob", "5"), ("nobody", "nobody")] {
-            assert_eq!(find(asked).as_deref(), Ok(id), "{asked}");
+        let find =
+            |requested: &str| find(&tokens, requested, Time(1000)).map_err(|why| why.to_string());
+        for (requested, id) in [("1", "1"), ("ci", "1"), ("bob", "5"), ("nobody", "nobody")] {
+            assert_eq!(find(requested).as_deref(), Ok(id), "{requested}");
         }
         let several = find("ann").unwrap_err();
         assert!(several.starts_with("2 tokens are called \"ann\""), "{several}");

@@ -10,7 +10,7 @@ pub(super) fn lines(cluster: &ClusterStatus) -> Vec<String> {
     let nodes = cluster
         .nodes
         .iter()
-        .flat_map(|node| of_node(node).into_iter().map(|line| about(node, &line)));
+        .flat_map(|node| node_problems(node).into_iter().map(|line| prefix_with_node(node, &line)));
     let epochs = cluster.kek.outgoing.iter().filter_map(damaged);
     let exposures = cluster.exposures.iter().map(kek::exposure);
     let keys = exposed_keys(cluster).into_iter().chain(to_rotate(&cluster.keys_to_rotate));
@@ -57,10 +57,13 @@ fn key_names(keys: &[KeyToRotate]) -> Option<String> {
 
 /// Returns only the warnings that the nodes report themselves.
 pub(crate) fn warnings(cluster: &ClusterStatus) -> impl Iterator<Item = String> {
-    cluster.nodes.iter().flat_map(|node| warnings_of(node).map(|line| about(node, &line)))
+    cluster
+        .nodes
+        .iter()
+        .flat_map(|node| warnings_of(node).map(|line| prefix_with_node(node, &line)))
 }
 
-fn about(node: &NodeStatus, line: &str) -> String {
+fn prefix_with_node(node: &NodeStatus, line: &str) -> String {
     format!("{} (id {}) {line}", node.name, node.id)
 }
 
@@ -68,7 +71,7 @@ fn warnings_of(node: &NodeStatus) -> impl Iterator<Item = String> {
     node.warnings.iter().map(|line| format!("warns of {line}"))
 }
 
-fn of_node(node: &NodeStatus) -> Vec<String> {
+fn node_problems(node: &NodeStatus) -> Vec<String> {
     let mut lines = Vec::new();
     if node.phase.is_none() {
         let heard = node.last_contact.map(|at| format!(" (last heard of at {at})"));
@@ -131,7 +134,7 @@ mod tests {
     /// A retired KEK that awaits cleanup is normal, for example just after `dev` creates a recovery
     /// kit.
     #[test]
-    fn what_passes_by_itself_is_not_told() {
+    fn transient_conditions_are_not_reported() {
         let mut cluster = cluster();
         cluster.kek.outgoing.push(OutgoingEpoch {
             epoch: 1,
@@ -168,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shared_token_is_told_in_a_line_of_its_own() {
+    fn shared_hsm_token_gets_its_own_line() {
         let mut cluster = cluster();
         cluster.nodes[1].hsm.as_mut().unwrap().profile =
             "Luna; SHARED WITH kms-1: they fail together".into();
@@ -179,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn each_trouble_is_a_sentence_about_a_node() {
+    fn each_node_problem_gets_a_line() {
         let mut cluster = cluster();
         let node = &mut cluster.nodes[1];
         node.phase = None;

@@ -7,14 +7,14 @@ use terminal_size::{Width, terminal_size_of};
 
 /// The constraints for laying out text output.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Room {
+pub(crate) struct OutputLayout {
     /// The terminal width, or `None` when writing to a pipe or a file.
     pub(crate) width: Option<u16>,
     /// Whether `-o wide` was given, which shows all columns and details.
     pub(crate) wide: bool,
 }
 
-impl Room {
+impl OutputLayout {
     pub(crate) fn on_stdout(wide: bool) -> Self {
         Self { width: width_of(io::stdout()), wide }
     }

@@ -4,7 +4,7 @@ use comfy_table::presets::NOTHING;
 use comfy_table::{ColumnConstraint, ContentArrangement, Width};
 use unicode_width::UnicodeWidthStr;
 
-use super::layout::Room;
+use super::layout::OutputLayout;
 use crate::display::printable;
 
 /// The space between two columns.
@@ -16,7 +16,7 @@ const GAP: usize = 2;
 pub(crate) struct Table {
     header: Vec<&'static str>,
     rows: Vec<Vec<String>>,
-    spare: Vec<&'static str>,
+    droppable: Vec<&'static str>,
     wide: Vec<&'static str>,
     when_empty: Option<&'static str>,
 }
@@ -27,13 +27,13 @@ pub(crate) fn rows<const N: usize>(
     rows: impl IntoIterator<Item = [String; N]>,
 ) -> Table {
     let rows = rows.into_iter().map(Vec::from).collect();
-    Table { header: header.into(), rows, spare: Vec::new(), wide: Vec::new(), when_empty: None }
+    Table { header: header.into(), rows, droppable: Vec::new(), wide: Vec::new(), when_empty: None }
 }
 
 impl Table {
     /// Sets the columns to drop, in this order, when the terminal is too narrow.
-    pub(crate) fn spare(self, columns: impl Into<Vec<&'static str>>) -> Self {
-        Self { spare: columns.into(), ..self }
+    pub(crate) fn droppable(self, columns: impl Into<Vec<&'static str>>) -> Self {
+        Self { droppable: columns.into(), ..self }
     }
 
     /// The columns to show with `-o wide` only.
@@ -51,15 +51,15 @@ impl Table {
         names.map(|name| printable::line(name)).collect::<Vec<_>>().join("\n")
     }
 
-    pub(super) fn in_room(&self, room: Room) -> String {
+    pub(super) fn render(&self, layout: OutputLayout) -> String {
         if let (Some(sentence), []) = (self.when_empty, &self.rows[..]) {
             return sentence.to_owned();
         }
         let mut shown = self.header.clone();
-        if !room.wide {
+        if !layout.wide {
             shown.retain(|column| !self.wide.contains(column));
-            let mut spare = self.spare.iter();
-            while room.is_too_narrow_for(total(&widths(&self.cells(&shown))))
+            let mut spare = self.droppable.iter();
+            while layout.is_too_narrow_for(total(&widths(&self.cells(&shown))))
                 && let Some(column) = spare.next()
             {
                 shown.retain(|known| known != column);
@@ -68,14 +68,14 @@ impl Table {
         let cells = self.cells(&shown);
         let Some((header, rows)) = cells.split_first() else { return String::new() };
         let words = longest_words(&cells);
-        if room.is_too_narrow_for(total(&words)) {
-            return records(header, rows, room);
+        if layout.is_too_narrow_for(total(&words)) {
+            return records(header, rows, layout);
         }
         let mut table = plain();
         table.set_header(header).add_rows(rows);
-        if room.is_too_narrow_for(total(&widths(&cells))) {
+        if layout.is_too_narrow_for(total(&widths(&cells))) {
             table.set_content_arrangement(ContentArrangement::Dynamic);
-            table.set_width(room.width.unwrap_or(u16::MAX));
+            table.set_width(layout.width.unwrap_or(u16::MAX));
             for (column, word) in table.column_iter_mut().zip(words) {
                 column.set_constraint(ColumnConstraint::LowerBoundary(fixed(word)));
             }
@@ -96,17 +96,17 @@ impl Table {
 }
 
 /// Renders each row as a name-value list, for terminals too narrow for even one word per column.
-fn records(header: &[String], rows: &[Vec<String>], room: Room) -> String {
+fn records(header: &[String], rows: &[Vec<String>], layout: OutputLayout) -> String {
     let record = |row: &Vec<String>| {
         let columns = header.iter().cloned().zip(row.iter().cloned());
-        facts(&columns.collect::<Vec<_>>(), room)
+        facts(&columns.collect::<Vec<_>>(), layout)
     };
     rows.iter().map(record).collect::<Vec<_>>().join("\n\n")
 }
 
 /// Renders name-value pairs, one per line. Long values wrap only between words, so that tokens and
 /// fingerprints can be copied.
-pub(super) fn facts(facts: &[(String, String)], room: Room) -> String {
+pub(super) fn facts(facts: &[(String, String)], layout: OutputLayout) -> String {
     let cells: Vec<Vec<String>> = facts
         .iter()
         .map(|(name, value)| vec![name.clone(), printable::lines(value).into_owned()])
@@ -114,10 +114,10 @@ pub(super) fn facts(facts: &[(String, String)], room: Room) -> String {
     let mut table = plain();
     table.add_rows(&cells);
     let widths = widths(&cells);
-    if room.is_too_narrow_for(total(&widths))
+    if layout.is_too_narrow_for(total(&widths))
         && let Some(column) = table.column_mut(1)
     {
-        let left = usize::from(room.width.unwrap_or(u16::MAX)).saturating_sub(widths[0] + GAP);
+        let left = usize::from(layout.width.unwrap_or(u16::MAX)).saturating_sub(widths[0] + GAP);
         let width = fixed(left.max(longest_words(&cells)[1]));
         column.set_constraint(ColumnConstraint::Absolute(width));
     }
@@ -173,11 +173,11 @@ mod tests {
         let header = ["NODE", "NAME", "ADDRESS", "HSM", "APPLIED"];
         let broken = "pkcs11 unhealthy (the token does not answer)";
         let rows = rows(header, [row("1", "kms-1", "embedded healthy"), row("2", "鍵", broken)]);
-        rows.spare(["APPLIED", "ADDRESS"])
+        rows.droppable(["APPLIED", "ADDRESS"])
     }
 
-    fn window(width: u16) -> Room {
-        Room { width: Some(width), wide: false }
+    fn window(width: u16) -> OutputLayout {
+        OutputLayout { width: Some(width), wide: false }
     }
 
     fn widest_line(text: &str) -> usize {
@@ -188,7 +188,7 @@ mod tests {
     fn no_table_is_wider_than_its_window() {
         for width in 40..150 {
             for wide in [false, true] {
-                let text = nodes().in_room(Room { width: Some(width), wide });
+                let text = nodes().render(OutputLayout { width: Some(width), wide });
                 assert!(widest_line(&text) <= usize::from(width), "{width}:\n{text}");
                 assert!(text.contains("NODE") && text.contains("kms"), "{width}:\n{text}");
             }
@@ -196,35 +196,35 @@ mod tests {
     }
 
     #[test]
-    fn spare_columns_go_one_after_another_and_only_in_a_window() {
-        let piped = nodes().in_room(Room::default());
+    fn columns_are_dropped_in_order_and_only_on_a_terminal() {
+        let piped = nodes().render(OutputLayout::default());
         let header = piped.lines().next().unwrap();
         let columns: Vec<_> = header.split_whitespace().collect();
         assert_eq!(columns, ["NODE", "NAME", "ADDRESS", "HSM", "APPLIED"]);
         assert_eq!(piped.lines().count(), 3, "nothing is wrapped");
-        assert_eq!(nodes().in_room(window(200)), piped);
-        let narrower = nodes().in_room(window(u16::try_from(widest_line(&piped) - 1).unwrap()));
+        assert_eq!(nodes().render(window(200)), piped);
+        let narrower = nodes().render(window(u16::try_from(widest_line(&piped) - 1).unwrap()));
         assert!(!narrower.contains("APPLIED") && narrower.contains("ADDRESS"), "{narrower}");
-        let narrow = nodes().in_room(window(60));
+        let narrow = nodes().render(window(60));
         assert!(!narrow.contains("ADDRESS") && narrow.contains("HSM"), "{narrow}");
     }
 
     #[test]
     fn no_word_is_broken() {
         for width in 40..150 {
-            let text = nodes().in_room(Room { width: Some(width), wide: true });
+            let text = nodes().render(OutputLayout { width: Some(width), wide: true });
             let words = ["https://kms-1.example:8443", "unhealthy", "APPLIED", "answer)"];
             assert!(words.iter().all(|word| text.contains(word)), "{width}:\n{text}");
         }
-        let narrow = nodes().in_room(Room { width: Some(40), wide: true });
+        let narrow = nodes().render(OutputLayout { width: Some(40), wide: true });
         assert_eq!(narrow.lines().next(), Some("NODE     1"), "each row by itself");
     }
 
     #[test]
-    fn wide_columns_are_for_whoever_asks() {
+    fn wide_columns_are_shown_only_in_wide_format() {
         let table = nodes().wide(["HSM"]);
-        assert!(!table.in_room(Room::default()).contains("HSM"));
-        assert!(table.in_room(Room { width: None, wide: true }).contains("HSM"));
+        assert!(!table.render(OutputLayout::default()).contains("HSM"));
+        assert!(table.render(OutputLayout { width: None, wide: true }).contains("HSM"));
     }
 
     #[test]
@@ -238,12 +238,12 @@ mod tests {
         assert!(widest_line(&text) <= 30 && text.lines().count() > 1, "{text}");
         assert!(text.lines().skip(1).all(|line| line.starts_with("      ")), "{text}");
         assert!(facts(&all, window(30)).contains(&token), "a token can be copied");
-        assert_eq!(facts(&all, Room::default()).lines().count(), 2);
+        assert_eq!(facts(&all, OutputLayout::default()).lines().count(), 2);
     }
 
     #[test]
-    fn a_value_makes_no_row_of_its_own() {
+    fn newline_in_a_value_does_not_add_a_row() {
         let table = rows(["NAME", "STATE"], [["a\nb".to_owned(), "x".to_owned()]]);
-        assert_eq!(table.in_room(Room::default()).lines().count(), 2);
+        assert_eq!(table.render(OutputLayout::default()).lines().count(), 2);
     }
 }

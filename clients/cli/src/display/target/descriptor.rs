@@ -15,7 +15,7 @@ pub(crate) const STDIN: i32 = 0;
 pub(super) const STDOUT: i32 = 1;
 const STDERR: i32 = 2;
 /// The `O_CLOEXEC` bit in the flags of `/proc/self/fdinfo`.
-const CLOSED_ON_EXECUTION: u32 = 0o2_000_000;
+const O_CLOEXEC: u32 = 0o2_000_000;
 
 /// Returns the descriptor number if `path` refers to an open file descriptor.
 pub(super) fn number(path: &Path) -> Option<i32> {
@@ -34,15 +34,15 @@ pub(crate) fn duplicate(number: i32) -> io::Result<File> {
         STDIN => io::stdin().as_fd().try_clone_to_owned()?,
         STDOUT => io::stdout().as_fd().try_clone_to_owned()?,
         STDERR => io::stderr().as_fd().try_clone_to_owned()?,
-        _ => return opened_by_the_caller(number),
+        _ => return duplicate_inherited(number),
     };
     Ok(duplicate.into())
 }
 
-fn opened_by_the_caller(number: i32) -> io::Result<File> {
+fn duplicate_inherited(number: i32) -> io::Result<File> {
     let closed = || io::Error::new(io::ErrorKind::NotFound, "no such descriptor is open");
-    let about = fs::read_to_string(format!("/proc/self/fdinfo/{number}")).map_err(|_| closed())?;
-    if is_own(&about) {
+    let fdinfo = fs::read_to_string(format!("/proc/self/fdinfo/{number}")).map_err(|_| closed())?;
+    if is_own(&fdinfo) {
         return Err(closed());
     }
     let duplicate = pidfd_open(getpid(), PidfdFlags::empty())
@@ -57,10 +57,10 @@ fn opened_by_the_caller(number: i32) -> io::Result<File> {
 
 /// Returns whether this process opened the descriptor itself. Our descriptors are close-on-exec,
 /// which an inherited one cannot be.
-fn is_own(about: &str) -> bool {
-    let flags = about.lines().find_map(|line| line.strip_prefix("flags:"));
+fn is_own(fdinfo: &str) -> bool {
+    let flags = fdinfo.lines().find_map(|line| line.strip_prefix("flags:"));
     let flags = flags.and_then(|flags| u32::from_str_radix(flags.trim(), 8).ok());
-    flags.is_some_and(|flags| flags & CLOSED_ON_EXECUTION != 0)
+    flags.is_some_and(|flags| flags & O_CLOEXEC != 0)
 }
 
 #[cfg(test)]
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn descriptors_of_the_program_are_not_the_caller_s() {
+    fn own_descriptors_are_not_treated_as_inherited() {
         assert!(is_own("pos:\t0\nflags:\t02100001\nmnt_id:\t15\n"));
         assert!(!is_own("pos:\t0\nflags:\t0100001\nmnt_id:\t15\n"));
         let own = File::open("/dev/null").unwrap();

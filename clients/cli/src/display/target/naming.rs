@@ -7,22 +7,22 @@ use std::path::Path;
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-type Way = fn(&Path, &Path) -> io::Result<()>;
+type RenameMethod = fn(&Path, &Path) -> io::Result<()>;
 
 /// Ways to rename without overwriting, tried in order. Network shares lack `RENAME_NOREPLACE`, and
 /// USB drives often lack hard links.
-pub(super) const WAYS: [Way; 3] = [rename_to_free, link, rename_after_a_look];
+pub(super) const RENAME_METHODS: [RenameMethod; 3] = [rename_to_free, link, check_then_rename];
 
 /// Moves `temporary` to `name`, failing if that path exists.
-pub(super) fn name(temporary: &Path, name: &Path) -> io::Result<()> {
-    by(&WAYS, temporary, name)
+pub(super) fn rename_new(temporary: &Path, name: &Path) -> io::Result<()> {
+    try_methods(&RENAME_METHODS, temporary, name)
 }
 
-pub(super) fn by(ways: &[Way], temporary: &Path, name: &Path) -> io::Result<()> {
+pub(super) fn try_methods(ways: &[RenameMethod], temporary: &Path, name: &Path) -> io::Result<()> {
     let mut outcome = Err(io::ErrorKind::Unsupported.into());
     for way in ways {
         outcome = way(temporary, name);
-        if !outcome.as_ref().is_err_and(may_be_unknown) {
+        if !outcome.as_ref().is_err_and(may_be_unsupported) {
             break;
         }
     }
@@ -31,37 +31,37 @@ pub(super) fn by(ways: &[Way], temporary: &Path, name: &Path) -> io::Result<()> 
 
 /// An error from replacing an existing file.
 #[derive(Debug)]
-pub(super) enum Unplaced {
+pub(super) enum ReplaceError {
     /// The existing file is unchanged.
-    Before(io::Error),
+    Unchanged(io::Error),
     /// The existing file may be partially overwritten.
-    Half(io::Error),
+    PartiallyWritten(io::Error),
 }
 
 /// Replaces `name` with `temporary`. A bind-mounted file cannot be renamed over, so it is
 /// overwritten in place.
-pub(super) fn replace(temporary: &Path, name: &Path) -> Result<(), Unplaced> {
+pub(super) fn replace(temporary: &Path, name: &Path) -> Result<(), ReplaceError> {
     match fs::rename(temporary, name) {
         Err(error) if error.kind() == io::ErrorKind::ResourceBusy => overwrite(temporary, name),
-        renamed => renamed.map_err(Unplaced::Before),
+        renamed => renamed.map_err(ReplaceError::Unchanged),
     }
 }
 
-pub(super) fn overwrite(temporary: &Path, name: &Path) -> Result<(), Unplaced> {
+pub(super) fn overwrite(temporary: &Path, name: &Path) -> Result<(), ReplaceError> {
     let open = || {
         let from = File::open(temporary)?;
         let to = OpenOptions::new().write(true).open(name)?;
-        narrow(&to, from.metadata()?.mode())?;
+        restrict_permissions(&to, from.metadata()?.mode())?;
         Ok((from, to))
     };
-    let (mut from, mut to) = open().map_err(Unplaced::Before)?;
+    let (mut from, mut to) = open().map_err(ReplaceError::Unchanged)?;
     let copied = to.set_len(0).and_then(|()| io::copy(&mut from, &mut to));
-    copied.and_then(|_| to.sync_all()).map_err(Unplaced::Half)
+    copied.and_then(|_| to.sync_all()).map_err(ReplaceError::PartiallyWritten)
 }
 
 /// Removes the group and other permissions that `mode` does not grant, before an existing file is
 /// overwritten.
-pub(super) fn narrow(file: &File, mode: u32) -> io::Result<()> {
+pub(super) fn restrict_permissions(file: &File, mode: u32) -> io::Result<()> {
     const OTHERS: u32 = 0o077;
     let before = file.metadata()?.mode();
     if before & OTHERS & !mode == 0 {
@@ -79,7 +79,7 @@ pub(super) fn narrow(file: &File, mode: u32) -> io::Result<()> {
 
 /// Returns whether the error may mean that the file system lacks this rename method. A real
 /// permission error recurs with the last method.
-fn may_be_unknown(error: &io::Error) -> bool {
+fn may_be_unsupported(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidInput, PermissionDenied, TooManyLinks, Unsupported};
     [InvalidInput, PermissionDenied, TooManyLinks, Unsupported].contains(&error.kind())
 }
@@ -94,7 +94,7 @@ fn link(temporary: &Path, name: &Path) -> io::Result<()> {
 
 /// The last resort: checks that `name` is free, then renames. A file created between the two steps
 /// is overwritten.
-fn rename_after_a_look(temporary: &Path, name: &Path) -> io::Result<()> {
+fn check_then_rename(temporary: &Path, name: &Path) -> io::Result<()> {
     if name.symlink_metadata().is_ok() {
         return Err(io::ErrorKind::AlreadyExists.into());
     }

@@ -13,7 +13,7 @@ use super::descriptor;
 const LINKS_MAX: usize = 40;
 
 #[derive(Debug, PartialEq)]
-pub(super) enum Place {
+pub(super) enum PathKind {
     /// A file descriptor that is already open.
     Descriptor(i32),
     /// A pipe, terminal or other character device.
@@ -22,14 +22,14 @@ pub(super) enum Place {
     /// A regular file.
     File(PathBuf),
     /// The path does not exist yet.
-    Free(PathBuf),
+    Missing(PathBuf),
 }
 
-pub(super) fn find(name: &Path) -> io::Result<Place> {
+pub(super) fn find(name: &Path) -> io::Result<PathKind> {
     let mut path = name.to_path_buf();
     for _ in 0..LINKS_MAX {
         if let Some(number) = descriptor::number(&path) {
-            return Ok(Place::Descriptor(number));
+            return Ok(PathKind::Descriptor(number));
         }
         match fs::read_link(&path) {
             Ok(link) => {
@@ -37,31 +37,31 @@ pub(super) fn find(name: &Path) -> io::Result<Place> {
                 // A `/proc` link to another process's descriptor may point to a pipe, which has no
                 // real path.
                 if !next.try_exists()? && path.try_exists()? {
-                    return Ok(Place::Stream(path));
+                    return Ok(PathKind::Stream(path));
                 }
                 path = next;
             }
-            Err(_) => return at(path),
+            Err(_) => return classify(path),
         }
     }
     Err(Errno::LOOP.into())
 }
 
-fn at(path: PathBuf) -> io::Result<Place> {
+fn classify(path: PathBuf) -> io::Result<PathKind> {
     let kind = match fs::metadata(&path) {
         Ok(about) => about.file_type(),
         Err(error) if error.kind() == io::ErrorKind::NotFound && path.file_name().is_some() => {
-            return Ok(Place::Free(path));
+            return Ok(PathKind::Missing(path));
         }
         Err(error) => return Err(error),
     };
     if kind.is_dir() {
         Err(io::ErrorKind::IsADirectory.into())
     } else if kind.is_file() {
-        Ok(Place::File(path))
+        Ok(PathKind::File(path))
     } else if kind.is_block_device() {
-        Ok(Place::Block(path))
+        Ok(PathKind::Block(path))
     } else {
-        Ok(Place::Stream(path))
+        Ok(PathKind::Stream(path))
     }
 }

@@ -13,8 +13,8 @@ fn names(directory: &Path) -> Vec<String> {
 }
 
 fn write(name: &Path, force: bool, text: &str) -> io::Result<()> {
-    let taken = if force { Taken::IsReplaced } else { Taken::StaysWithoutForce };
-    let mut target = Target::at(name, 0o600, taken)?;
+    let taken = if force { OverwritePolicy::Always } else { OverwritePolicy::RequiresForce };
+    let mut target = OutputTarget::open_with(name, 0o600, taken)?;
     target.write_all(text.as_bytes())?;
     target.finish()
 }
@@ -23,7 +23,7 @@ fn write(name: &Path, force: bool, text: &str) -> io::Result<()> {
 fn a_file_appears_complete_or_not_at_all() {
     let directory = tempfile::tempdir().unwrap();
     let name = directory.path().join("plain");
-    let mut target = Target::at(&name, 0o600, Taken::StaysWithoutForce).unwrap();
+    let mut target = OutputTarget::open_with(&name, 0o600, OverwritePolicy::RequiresForce).unwrap();
     target.write_all(b"half").unwrap();
     target.flush().unwrap();
     assert!(!name.exists());
@@ -39,7 +39,7 @@ fn a_file_appears_complete_or_not_at_all() {
 fn a_file_is_replaced_only_with_force() {
     let directory = tempfile::tempdir().unwrap();
     let name = directory.path().join("plain");
-    let mut late = Target::at(&name, 0o600, Taken::StaysWithoutForce).unwrap();
+    let mut late = OutputTarget::open_with(&name, 0o600, OverwritePolicy::RequiresForce).unwrap();
     late.write_all(b"late").unwrap();
     fs::write(&name, b"first").unwrap();
     assert!(write(&name, false, "other").is_err());
@@ -53,16 +53,16 @@ fn a_file_is_replaced_only_with_force() {
 }
 
 #[test]
-fn every_way_to_name_a_file_leaves_another_one_alone() {
-    for way in naming::WAYS {
+fn no_rename_method_overwrites() {
+    for way in naming::RENAME_METHODS {
         let directory = tempfile::tempdir().unwrap();
         let [made, taken, free] = ["made", "taken", "free"].map(|it| directory.path().join(it));
         fs::write(&made, "made").unwrap();
         fs::write(&taken, "taken").unwrap();
-        let refused = naming::by(&[way], &made, &taken).unwrap_err();
+        let refused = naming::try_methods(&[way], &made, &taken).unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::AlreadyExists);
         assert_eq!(fs::read(&taken).unwrap(), b"taken");
-        naming::by(&[way], &made, &free).unwrap();
+        naming::try_methods(&[way], &made, &free).unwrap();
         assert_eq!(fs::read(&free).unwrap(), b"made");
     }
 }
@@ -76,14 +76,14 @@ fn fails<const WHY: i32>(_: &Path, _: &Path) -> io::Result<()> {
 }
 
 #[test]
-fn a_way_that_a_file_system_does_not_know_is_left_out() {
+fn unsupported_rename_method_is_skipped() {
     let directory = tempfile::tempdir().unwrap();
     let [made, free] = ["made", "free"].map(|it| directory.path().join(it));
     fs::write(&made, "made").unwrap();
-    let [.., last] = naming::WAYS;
-    naming::by(&[fails::<EINVAL>, fails::<EPERM>, last], &made, &free).unwrap();
+    let [.., last] = naming::RENAME_METHODS;
+    naming::try_methods(&[fails::<EINVAL>, fails::<EPERM>, last], &made, &free).unwrap();
     assert_eq!(names(directory.path()), ["free"]);
-    let refused = naming::by(&[fails::<ENOSPC>, last], &free, &made).unwrap_err();
+    let refused = naming::try_methods(&[fails::<ENOSPC>, last], &free, &made).unwrap_err();
     assert_eq!(refused.kind(), io::ErrorKind::StorageFull, "that is no reason to try another way");
 }
 
@@ -145,7 +145,7 @@ fn links_are_followed() {
     symlink("round", path("round")).unwrap();
     assert!(write(&path("round"), true, "x").is_err());
     symlink("/dev/stdout", path("log")).unwrap();
-    assert_eq!(path_kind::find(&path("log")).unwrap(), Place::Descriptor(1));
+    assert_eq!(path_kind::find(&path("log")).unwrap(), PathKind::Descriptor(1));
 }
 
 #[test]
@@ -153,15 +153,15 @@ fn errors_name_the_file() {
     let directory = tempfile::tempdir().unwrap();
     let taken = directory.path().join("taken");
     fs::write(&taken, "").unwrap();
-    let told = |target: Result<Target, Failure>| target.err().unwrap().to_string();
+    let message = |target: Result<OutputTarget, CliError>| target.err().unwrap().to_string();
     assert!(
-        told(Target::open(&taken, 0o600, false))
+        message(OutputTarget::open(&taken, 0o600, false))
             .ends_with("taken: the file exists; --force replaces it")
     );
-    assert!(told(Target::create(&taken, 0o600)).ends_with("taken: the file exists"));
+    assert!(message(OutputTarget::create(&taken, 0o600)).ends_with("taken: the file exists"));
     for (name, why) in [("no/such", "No such file"), (".", "directory"), ("", "directory")] {
         let name = directory.path().join(name);
-        let failure = Target::open(&name, 0o600, true).err().unwrap().to_string();
+        let failure = OutputTarget::open(&name, 0o600, true).err().unwrap().to_string();
         assert!(failure.contains(&*name.to_string_lossy()) && failure.contains(why), "{failure}");
     }
 }
@@ -177,7 +177,7 @@ fn the_longest_name_is_taken() {
 /// Covers a bind-mounted file and a file in an unwritable directory, which are both overwritten in
 /// place.
 #[test]
-fn a_file_that_can_not_be_replaced_gets_the_bytes() {
+fn irreplaceable_file_is_overwritten_in_place() {
     let directory = tempfile::tempdir().unwrap();
     let [made, mounted] = ["made", "mounted"].map(|it| directory.path().join(it));
     fs::write(&made, "made").unwrap();
@@ -190,8 +190,8 @@ fn a_file_that_can_not_be_replaced_gets_the_bytes() {
     assert_eq!((about.ino(), about.mode() & 0o777), (inode, 0o600), "others may not read it now");
 
     let file = OpenOptions::new().write(true).open(&mounted).unwrap();
-    let (writer, end) = (BufWriter::new(file), End::InPlace { emptied: false });
-    let mut target = Target { name: mounted.clone(), writer, end };
+    let (writer, end) = (BufWriter::new(file), FinishStep::InPlace { emptied: false });
+    let mut target = OutputTarget { name: mounted.clone(), writer, end };
     assert!(target.destroys(&about) && !target.destroys(&fs::metadata(&made).unwrap()));
     assert_eq!(fs::read(&mounted).unwrap(), b"made", "nothing was written yet");
     target.write_all(b"new").unwrap();
@@ -203,7 +203,7 @@ fn a_file_that_can_not_be_replaced_gets_the_bytes() {
 fn the_only_whole_copy_stays() {
     let directory = tempfile::tempdir().unwrap();
     let name = directory.path().join("plain");
-    let (_, mut pending) = Pending::begin(&name, 0o600, Taken::IsReplaced).unwrap();
+    let (_, mut pending) = TemporaryOutput::begin(&name, 0o600, OverwritePolicy::Always).unwrap();
     pending.is_kept = true;
     let temporary = pending.temporary.clone();
     drop(pending);

@@ -9,7 +9,7 @@ use serde_json::json;
 use x509_parser::der_parser::parse_der;
 
 use super::*;
-use crate::testing::typed;
+use crate::testing::parse_args;
 
 struct Folder(tempfile::TempDir);
 
@@ -35,7 +35,7 @@ impl Folder {
 }
 
 fn import(options: &str, file: &[u8]) -> Result<crypto::key::Key, String> {
-    let command = typed::<Import>(format!("a FILE {options}").trim());
+    let command = parse_args::<Import>(format!("a FILE {options}").trim());
     let decoded = command.decode(file, command.algorithm).map_err(|it| it.to_string())?;
     let algorithm =
         command.algorithm.or(command.infer_algorithm(&decoded)).ok_or("no algorithm")?;

@@ -11,105 +11,109 @@ use crypto::Header;
 use model_types::KeyId;
 use wire::{Key, Word};
 
-use super::cluster::Cluster;
-use crate::Failure;
+use super::cluster::KeyApi;
+use crate::CliError;
 
-pub(super) enum Standing {
+pub(super) enum CiphertextStatus {
     Current,
-    Old(Old),
+    OldVersion(OldVersion),
     /// The ciphertext belongs to a key other than the one selected with `--key`.
-    OfOtherKey,
+    OtherKey,
     /// The ciphertext does not belong to any key in this cluster and namespace.
     Foreign,
 }
 
 /// A key name and version, usually one that ciphertexts must be migrated away from.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(super) struct Old {
+pub(super) struct OldVersion {
     pub(super) key: Arc<str>,
     pub(super) version: u32,
 }
 
-pub(super) struct Routes {
+pub(super) struct CiphertextClassifier {
     /// The primary version of each key that is known so far.
-    known: HashMap<KeyId, Old>,
+    known: HashMap<KeyId, OldVersion>,
     /// The primary version of `--to-key`.
     target: Option<(KeyId, u32)>,
-    rest: Rest,
+    rest: UncachedKeys,
 }
 
 /// How to handle a key id that is not cached yet.
-enum Rest {
+enum UncachedKeys {
     /// Ignore other keys, because `--key` selects one.
-    Others,
+    Ignored,
     /// Continue listing keys from this page token until the id turns up. The API has no lookup by
     /// key id.
     Unlisted(Option<String>),
-    Nothing,
+    Exhausted,
 }
 
-impl Routes {
+impl CiphertextClassifier {
     pub(super) fn new(
-        cluster: &dyn Cluster,
+        cluster: &dyn KeyApi,
         key: Option<&str>,
         to_key: Option<&str>,
-    ) -> Result<Self, Failure> {
-        let mut routes = Self { known: HashMap::new(), target: None, rest: Rest::Unlisted(None) };
+    ) -> Result<Self, CliError> {
+        let mut routes =
+            Self { known: HashMap::new(), target: None, rest: UncachedKeys::Unlisted(None) };
         if let Some(name) = key {
-            routes.learn(named(cluster, name)?);
-            routes.rest = Rest::Others;
+            routes.cache_key(fetch_key(cluster, name)?);
+            routes.rest = UncachedKeys::Ignored;
         }
         if let Some(name) = to_key {
-            let key = named(cluster, name)?;
+            let key = fetch_key(cluster, name)?;
             let id = KeyId::parse(&key.id)
-                .ok_or_else(|| Failure::local("the server's response has no valid key id"))?;
+                .ok_or_else(|| CliError::local("the server's response has no valid key id"))?;
             routes.target = Some((id, key.primary_version));
         }
         Ok(routes)
     }
 
-    pub(super) fn standing(
+    pub(super) fn classify(
         &mut self,
-        cluster: &dyn Cluster,
+        cluster: &dyn KeyApi,
         ciphertext: &[u8],
         is_exposed: bool,
-    ) -> Result<Standing, Error> {
+    ) -> Result<CiphertextStatus, Error> {
         let Ok(Header { key, version, .. }) = Header::parse(ciphertext) else {
-            return Ok(Standing::Foreign);
+            return Ok(CiphertextStatus::Foreign);
         };
         let id = KeyId(key);
         if self.target == Some((id, version)) {
-            return Ok(Standing::Current);
+            return Ok(CiphertextStatus::Current);
         }
         loop {
             if let Some(primary) = self.known.get(&id) {
                 let is_current = self.target.is_none() && version == primary.version && !is_exposed;
-                let old = || Standing::Old(Old { key: primary.key.clone(), version });
-                return Ok(if is_current { Standing::Current } else { old() });
+                let old = || {
+                    CiphertextStatus::OldVersion(OldVersion { key: primary.key.clone(), version })
+                };
+                return Ok(if is_current { CiphertextStatus::Current } else { old() });
             }
             let page = match &self.rest {
-                Rest::Others => return Ok(Standing::OfOtherKey),
-                Rest::Nothing => return Ok(Standing::Foreign),
-                Rest::Unlisted(token) => cluster.keys(token.clone())?,
+                UncachedKeys::Ignored => return Ok(CiphertextStatus::OtherKey),
+                UncachedKeys::Exhausted => return Ok(CiphertextStatus::Foreign),
+                UncachedKeys::Unlisted(token) => cluster.keys(token.clone())?,
             };
-            self.rest =
-                page.next_page_token.map_or(Rest::Nothing, |token| Rest::Unlisted(Some(token)));
+            self.rest = page
+                .next_page_token
+                .map_or(UncachedKeys::Exhausted, |token| UncachedKeys::Unlisted(Some(token)));
             for key in page.keys {
-                self.learn(key);
+                self.cache_key(key);
             }
         }
     }
 
-    fn learn(&mut self, key: Key) {
-        let primary = Old { key: key.name.into(), version: key.primary_version };
+    fn cache_key(&mut self, key: Key) {
+        let primary = OldVersion { key: key.name.into(), version: key.primary_version };
         self.known.extend(KeyId::parse(&key.id).map(|id| (id, primary)));
     }
 }
 
-fn named(cluster: &dyn Cluster, name: &str) -> Result<Key, Failure> {
+fn fetch_key(cluster: &dyn KeyApi, name: &str) -> Result<Key, CliError> {
     let key = cluster.key(name)?;
     if matches!(key.algorithm, Word::Known(known) if known.material().suite.is_none()) {
-        return Err(Failure::Unfit(format!(
+        return Err(CliError::Rejected(format!(
             "{name} has the algorithm {}, whose ciphertexts do not identify their key",
             key.algorithm
         )));

@@ -15,14 +15,14 @@ use crypto::SecretBytes;
 use crypto::stream::{self, StreamError, StreamHeader};
 use wire::{Decrypt, Encrypt, Reencrypt};
 
-use super::replacement::{self, Replacement};
-use super::report::Why;
-use super::state::{Campaign, Envelope};
+use super::replacement::{self, FileReplacement};
+use super::report::ItemError;
+use super::state::{QueuedFile, ReencryptJob};
 use crate::operations::batches::batches;
 
 /// The maximum number of files per batch. It is small because an interruption wastes the batch's
 /// new data keys.
-const WAITING_MAX: usize = 64;
+const MAX_FILES_PER_BATCH: usize = 64;
 const DATA_KEY_BYTES: usize = 32;
 
 /// A file's current data key and its replacement.
@@ -31,26 +31,26 @@ struct DataKeys {
     new: SecretBytes,
 }
 
-impl Campaign<'_> {
-    pub(super) fn take_envelope(&mut self, path: &Path, mut file: File) -> Result<(), Why> {
-        let about = file.metadata().map_err(Why::local)?;
+impl ReencryptJob<'_> {
+    pub(super) fn queue_envelope(&mut self, path: &Path, mut file: File) -> Result<(), ItemError> {
+        let about = file.metadata().map_err(ItemError::local)?;
         let identity = (about.dev(), about.ino());
         if self.waiting.iter().any(|waiting| waiting.identity == identity) {
             return Ok(());
         }
-        let header = StreamHeader::read(&mut file).map_err(Why::local)?;
+        let header = StreamHeader::read(&mut file).map_err(ItemError::local)?;
         let wrapped = header.wrapped_key().to_vec();
         // A file whose header was rewrapped kept its data key, which anyone with the previous key
         // version can know.
-        let is_exposed = self.options.makes_data_keys() && header.was_moved();
-        match self.judge(&wrapped, is_exposed)? {
+        let is_exposed = self.options.makes_data_keys() && header.was_rewrapped();
+        match self.outdated_version(&wrapped, is_exposed)? {
             None => {}
-            Some(old) if self.options.dry_run => self.report.leave(old, 1),
+            Some(old) if self.options.dry_run => self.report.add_remaining(old, 1),
             Some(old) => {
-                self.waiting.push(Envelope { path: path.to_path_buf(), identity, wrapped, old });
+                self.waiting.push(QueuedFile { path: path.to_path_buf(), identity, wrapped, old });
             }
         }
-        if self.waiting.len() == WAITING_MAX {
+        if self.waiting.len() == MAX_FILES_PER_BATCH {
             self.rewrite_waiting();
         }
         Ok(())
@@ -67,14 +67,14 @@ impl Campaign<'_> {
                     let opened = self.open_data_keys(batch);
                     self.rewrite_opened(opened);
                 } else {
-                    self.move_headers(batch);
+                    self.rewrap_headers(batch);
                 }
             }
         }
     }
 
-    fn move_headers(&mut self, batch: &[Envelope]) {
-        let item = |envelope: &Envelope| Reencrypt {
+    fn rewrap_headers(&mut self, batch: &[QueuedFile]) {
+        let item = |envelope: &QueuedFile| Reencrypt {
             ciphertext: envelope.wrapped.clone().into(),
             aad: self.aad(),
             to_key: self.options.to_key.clone(),
@@ -82,41 +82,46 @@ impl Campaign<'_> {
             accept_compromised: false,
         };
         let items = batch.iter().map(item).collect();
-        let results = self.ask(batch.len(), |cluster| cluster.reencrypt(&batch[0].old.key, items));
+        let results =
+            self.send_batch(batch.len(), |cluster| cluster.reencrypt(&batch[0].old.key, items));
         for (envelope, wrapped) in batch.iter().zip(results) {
-            self.tell_progress(&envelope.path);
-            let moved = wrapped.map(|wrapped| self.move_header(envelope, &wrapped.ciphertext.0));
-            self.account_for(envelope, moved);
+            self.show_progress(&envelope.path);
+            let moved = wrapped.map(|wrapped| self.rewrap_header(envelope, &wrapped.ciphertext.0));
+            self.record_outcome(envelope, moved);
         }
     }
 
     /// Writes a copy of the file with a new header. An in-place update is not possible: the header
     /// grows, and the write would not be atomic.
-    fn move_header(&self, envelope: &Envelope, wrapped: &[u8]) -> Result<(), StreamError> {
+    fn rewrap_header(&self, envelope: &QueuedFile, wrapped: &[u8]) -> Result<(), StreamError> {
         let (header, mut source, mut replacement) = self.begin(envelope)?;
-        replacement.writer.write_all(&header.moved(wrapped)?)?;
+        replacement.writer.write_all(&header.rewrapped(wrapped)?)?;
         io::copy(&mut source, &mut replacement.writer)?;
         Ok(replacement.finish()?)
     }
 
-    fn open_data_keys<'e>(&mut self, batch: &'e [Envelope]) -> Vec<(&'e Envelope, DataKeys)> {
-        let item = |envelope: &Envelope| Decrypt {
+    fn open_data_keys<'e>(&mut self, batch: &'e [QueuedFile]) -> Vec<(&'e QueuedFile, DataKeys)> {
+        let item = |envelope: &QueuedFile| Decrypt {
             ciphertext: envelope.wrapped.clone().into(),
             aad: self.aad(),
             accept_compromised: self.options.accept_compromised,
             ..Decrypt::default()
         };
         let items = batch.iter().map(item).collect();
-        let results = self.ask(batch.len(), |cluster| cluster.decrypt(&batch[0].old.key, items));
+        let results =
+            self.send_batch(batch.len(), |cluster| cluster.decrypt(&batch[0].old.key, items));
         let mut opened = Vec::new();
         for (envelope, result) in batch.iter().zip(results) {
             let keys = result.and_then(|old| {
                 let old = SecretBytes::from_zeroizing(old.plaintext.into_zeroizing());
-                Ok(DataKeys { old, new: SecretBytes::random(DATA_KEY_BYTES).map_err(Why::local)? })
+                Ok(DataKeys {
+                    old,
+                    new: SecretBytes::random(DATA_KEY_BYTES).map_err(ItemError::local)?,
+                })
             });
             match keys {
                 Ok(keys) => opened.push((envelope, keys)),
-                Err(why) => self.give_up(envelope, why),
+                Err(why) => self.record_failure(envelope, why),
             }
         }
         opened
@@ -124,38 +129,42 @@ impl Campaign<'_> {
 
     /// Re-encrypts files with new data keys. The keys are generated locally and encrypted by the
     /// cluster, because the `data-key` endpoint has no batch form.
-    fn rewrite_opened(&mut self, opened: Vec<(&Envelope, DataKeys)>) {
+    fn rewrite_opened(&mut self, opened: Vec<(&QueuedFile, DataKeys)>) {
         let Some((first, _)) = opened.first() else { return };
         let key = self.options.to_key.as_deref().unwrap_or(&first.old.key);
-        let item = |(_, keys): &(&Envelope, DataKeys)| Encrypt {
+        let item = |(_, keys): &(&QueuedFile, DataKeys)| Encrypt {
             plaintext: keys.new.expose(<[u8]>::to_vec).into(),
             aad: self.to_aad().unwrap_or_else(|| self.aad()),
             scheme: None,
             version: None,
         };
         let items = opened.iter().map(item).collect();
-        let results = self.ask(opened.len(), |cluster| cluster.encrypt(key, items));
+        let results = self.send_batch(opened.len(), |cluster| cluster.encrypt(key, items));
         for ((envelope, keys), wrapped) in opened.into_iter().zip(results) {
-            self.tell_progress(&envelope.path);
+            self.show_progress(&envelope.path);
             let rewritten =
                 wrapped.map(|wrapped| self.rewrite(envelope, &keys, &wrapped.ciphertext.0));
-            self.account_for(envelope, rewritten);
+            self.record_outcome(envelope, rewritten);
         }
     }
 
     /// Adds one file's outcome to the report. The outer result is from the API call, the inner one
     /// from rewriting the file.
-    fn account_for(&mut self, envelope: &Envelope, outcome: Result<Result<(), StreamError>, Why>) {
+    fn record_outcome(
+        &mut self,
+        envelope: &QueuedFile,
+        outcome: Result<Result<(), StreamError>, ItemError>,
+    ) {
         match outcome {
             Ok(Ok(())) => {
                 self.report.reencrypted += 1;
                 self.report.rewritten_files += 1;
             }
             Ok(Err(_)) if self.interrupted.load(Ordering::Relaxed) => {
-                self.give_up(envelope, Why::Stopped);
+                self.record_failure(envelope, ItemError::Stopped);
             }
-            Ok(Err(error)) => self.give_up(envelope, Why::local(error)),
-            Err(why) => self.give_up(envelope, why),
+            Ok(Err(error)) => self.record_failure(envelope, ItemError::local(error)),
+            Err(why) => self.record_failure(envelope, why),
         }
     }
 
@@ -163,22 +172,22 @@ impl Campaign<'_> {
     /// will replace it.
     fn begin(
         &self,
-        envelope: &Envelope,
-    ) -> Result<(StreamHeader, impl io::Read + Send, Replacement), StreamError> {
+        envelope: &QueuedFile,
+    ) -> Result<(StreamHeader, impl io::Read + Send, FileReplacement), StreamError> {
         let file = File::open(&envelope.path)?;
         let before = file.metadata()?;
         let mut source =
-            Interruptible { source: self.bar.wrap_read(file), interrupted: self.interrupted };
+            InterruptibleReader { source: self.bar.wrap_read(file), interrupted: self.interrupted };
         let header = StreamHeader::read(&mut source)?;
         if header.wrapped_key() != envelope.wrapped {
             return Err(replacement::changed().into());
         }
-        Ok((header, source, Replacement::begin(&envelope.path, before)?))
+        Ok((header, source, FileReplacement::begin(&envelope.path, before)?))
     }
 
     fn rewrite(
         &self,
-        envelope: &Envelope,
+        envelope: &QueuedFile,
         keys: &DataKeys,
         wrapped: &[u8],
     ) -> Result<(), StreamError> {
@@ -209,18 +218,18 @@ impl Campaign<'_> {
         Ok(replacement.finish()?)
     }
 
-    fn give_up(&mut self, envelope: &Envelope, why: Why) {
-        self.report.leave(envelope.old.clone(), 1);
+    fn record_failure(&mut self, envelope: &QueuedFile, why: ItemError) {
+        self.report.add_remaining(envelope.old.clone(), 1);
         self.report.fail(&envelope.path, None, why);
     }
 }
 
-struct Interruptible<'a, R> {
+struct InterruptibleReader<'a, R> {
     source: R,
     interrupted: &'a AtomicBool,
 }
 
-impl<R: io::Read> io::Read for Interruptible<'_, R> {
+impl<R: io::Read> io::Read for InterruptibleReader<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.interrupted.load(Ordering::Relaxed) {
             // Avoid `ErrorKind::Interrupted`, which callers of `read` retry.

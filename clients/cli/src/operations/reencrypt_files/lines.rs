@@ -12,20 +12,20 @@ use std::path::Path;
 use serde_json::value::RawValue;
 use wire::{BATCH_MAX, Bytes64, Reencrypt};
 
-use super::classifier::Old;
-use super::pointer::Pointer;
-use super::replacement::Replacement;
-use super::report::Why;
-use super::state::Campaign;
+use super::classifier::OldVersion;
+use super::pointer::JsonPointer;
+use super::replacement::FileReplacement;
+use super::report::ItemError;
+use super::state::ReencryptJob;
 use crate::operations::batches::batches;
 
 pub(super) const LINE_MAX: usize = 16 << 20;
 /// A chunk ends at the first line that brings it to this size or fills an API batch.
-const PIECE_BYTES: usize = 4 << 20;
-const MARK: &[u8] = "\u{feff}".as_bytes();
+const CHUNK_BYTES: usize = 4 << 20;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The state of re-encrypting one JSON lines file.
-struct Pass<'a> {
+struct FilePass<'a> {
     path: &'a Path,
     before: Metadata,
     reader: BufReader<File>,
@@ -34,108 +34,108 @@ struct Pass<'a> {
     /// Whether the reader is in the middle of a line that exceeds the length limit.
     is_in_long_line: bool,
     /// The file offset of the current chunk.
-    passed: u64,
-    writing: Writing,
+    offset: u64,
+    writing: OutputState,
     /// The number of re-encrypted values per old key version. Added to the report once the file is
     /// replaced.
-    moved: BTreeMap<Old, u64>,
+    moved: BTreeMap<OldVersion, u64>,
 }
 
-enum Writing {
+enum OutputState {
     NotYet,
-    Into(Box<Replacement>),
+    Into(Box<FileReplacement>),
     /// Outdated ciphertexts are only counted, because this is a dry run or the file cannot be
     /// replaced.
     Never,
 }
 
 #[derive(Default)]
-struct Piece {
+struct LineChunk {
     bytes: Vec<u8>,
-    items: Vec<Item>,
+    items: Vec<OutdatedValue>,
 }
 
 /// A ciphertext that needs re-encryption.
-struct Item {
+struct OutdatedValue {
     line: u64,
     /// The byte range of the JSON string within its chunk, including the quotes.
-    place: Range<usize>,
+    range: Range<usize>,
     ciphertext: Bytes64,
     aad: Bytes64,
-    old: Old,
+    old: OldVersion,
 }
 
-impl Campaign<'_> {
-    pub(super) fn take_lines(&mut self, path: &Path, file: File) -> Result<(), Why> {
-        let mut pass = Pass {
+impl ReencryptJob<'_> {
+    pub(super) fn process_lines(&mut self, path: &Path, file: File) -> Result<(), ItemError> {
+        let mut pass = FilePass {
             path,
-            before: file.metadata().map_err(Why::local)?,
+            before: file.metadata().map_err(ItemError::local)?,
             reader: BufReader::new(file),
             line: 0,
             is_in_long_line: false,
-            passed: 0,
-            writing: if self.options.dry_run { Writing::Never } else { Writing::NotYet },
+            offset: 0,
+            writing: if self.options.dry_run { OutputState::Never } else { OutputState::NotYet },
             moved: BTreeMap::new(),
         };
         let passed = self.pass(&mut pass);
-        let Pass { mut reader, writing, moved, .. } = pass;
+        let FilePass { mut reader, writing, moved, .. } = pass;
         let replaced = passed.and_then(|()| match writing {
-            Writing::Into(mut replacement) if !moved.is_empty() => {
+            OutputState::Into(mut replacement) if !moved.is_empty() => {
                 io::copy(&mut reader, &mut replacement.writer)?;
                 replacement.finish()
             }
-            Writing::Into(_) | Writing::NotYet | Writing::Never => Ok(()),
+            OutputState::Into(_) | OutputState::NotYet | OutputState::Never => Ok(()),
         });
         if replaced.is_ok() {
             self.report.rewritten_files += u64::from(!moved.is_empty());
             self.report.reencrypted += moved.values().sum::<u64>();
         } else {
             for (old, ciphertexts) in moved {
-                self.report.leave(old, ciphertexts);
+                self.report.add_remaining(old, ciphertexts);
             }
         }
-        replaced.map_err(Why::local)
+        replaced.map_err(ItemError::local)
     }
 
-    fn pass(&mut self, pass: &mut Pass<'_>) -> io::Result<()> {
+    fn pass(&mut self, pass: &mut FilePass<'_>) -> io::Result<()> {
         let beginning = pass.reader.fill_buf()?.to_vec();
-        if let Err(why @ files::Refused::Utf16) = files::text(beginning.into()) {
+        if let Err(why @ files::FileErrorKind::Utf16) = files::text(beginning.into()) {
             return Err(io::Error::other(why));
         }
         while !self.is_stopped() {
-            let Piece { bytes, items } = self.read_piece(pass)?;
+            let LineChunk { bytes, items } = self.read_chunk(pass)?;
             if bytes.is_empty() {
                 break;
             }
-            if !items.is_empty() && matches!(pass.writing, Writing::NotYet) {
+            if !items.is_empty() && matches!(pass.writing, OutputState::NotYet) {
                 pass.writing = pass.begin().map_or_else(
                     |error| {
-                        self.report.fail(pass.path, None, Why::local(error));
-                        Writing::Never
+                        self.report.fail(pass.path, None, ItemError::local(error));
+                        OutputState::Never
                     },
-                    Writing::Into,
+                    OutputState::Into,
                 );
             }
             match &mut pass.writing {
-                Writing::Into(replacement) => {
+                OutputState::Into(replacement) => {
                     let new = self.reencrypt(pass.path, items, &mut pass.moved);
                     splice(&bytes, new, &mut replacement.writer)?;
                 }
-                Writing::NotYet | Writing::Never => {
+                OutputState::NotYet | OutputState::Never => {
                     for item in items {
-                        self.report.leave(item.old, 1);
+                        self.report.add_remaining(item.old, 1);
                     }
                 }
             }
-            pass.passed += bytes.len() as u64;
+            pass.offset += bytes.len() as u64;
             self.bar.inc(bytes.len() as u64);
         }
         Ok(())
     }
 
-    fn read_piece(&mut self, pass: &mut Pass<'_>) -> io::Result<Piece> {
-        let mut piece = Piece::default();
-        while piece.bytes.len() < PIECE_BYTES && piece.items.len() < BATCH_MAX {
+    fn read_chunk(&mut self, pass: &mut FilePass<'_>) -> io::Result<LineChunk> {
+        let mut piece = LineChunk::default();
+        while piece.bytes.len() < CHUNK_BYTES && piece.items.len() < BATCH_MAX {
             let start = piece.bytes.len();
             let length =
                 (&mut pass.reader).take(LINE_MAX as u64).read_until(b'\n', &mut piece.bytes)?;
@@ -149,7 +149,7 @@ impl Campaign<'_> {
             pass.line += 1;
             if is_cut {
                 let why = format_args!("the line is longer than {} MiB", LINE_MAX >> 20);
-                self.report.fail(pass.path, Some(pass.line), Why::local(why));
+                self.report.fail(pass.path, Some(pass.line), ItemError::local(why));
             } else {
                 self.read_line(pass, &mut piece, start);
             }
@@ -158,30 +158,44 @@ impl Campaign<'_> {
     }
 
     /// Collects the outdated ciphertexts in the chunk's last line, which begins at `start`.
-    fn read_line(&mut self, &Pass { path, line, .. }: &Pass<'_>, piece: &mut Piece, start: usize) {
+    fn read_line(
+        &mut self,
+        &FilePass { path, line, .. }: &FilePass<'_>,
+        piece: &mut LineChunk,
+        start: usize,
+    ) {
         let text = &piece.bytes[start..];
         // Accept a byte-order mark on any line, because files may have been joined with `cat`.
-        let text = text.strip_prefix(MARK).unwrap_or(text).trim_ascii();
+        let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text).trim_ascii();
         if text.is_empty() {
             return;
         }
         let document = match serde_json::from_slice(text) {
             Ok(document) => document,
-            Err(error) => return self.report.fail(path, Some(line), no_json(&error)),
+            Err(error) => return self.report.fail(path, Some(line), invalid_json(&error)),
         };
         let pointers = &self.options.pointers;
         for (index, pointer) in pointers.iter().enumerate() {
-            let found = pointer.find(document).map_err(|error| no_json(&error));
-            self.pointed.get_or_insert_with(|| vec![false; pointers.len()])[index] |=
+            let found = pointer.find(document).map_err(|error| invalid_json(&error));
+            self.pointer_matched.get_or_insert_with(|| vec![false; pointers.len()])[index] |=
                 matches!(found, Ok(Some(_)));
             let item = found.and_then(|value| {
                 let Some(value) = value else { return Ok(None) };
                 let ciphertext = ciphertext(value, pointer)?;
-                let Some(old) = self.judge(&ciphertext.0, false)? else { return Ok(None) };
-                let aad =
-                    self.aad_of(document).inspect_err(|_| self.report.leave(old.clone(), 1))?;
+                let Some(old) = self.outdated_version(&ciphertext.0, false)? else {
+                    return Ok(None);
+                };
+                let aad = self
+                    .aad_of(document)
+                    .inspect_err(|_| self.report.add_remaining(old.clone(), 1))?;
                 let at = value.get().as_ptr().addr() - piece.bytes.as_ptr().addr();
-                Ok(Some(Item { line, place: at..at + value.get().len(), ciphertext, aad, old }))
+                Ok(Some(OutdatedValue {
+                    line,
+                    range: at..at + value.get().len(),
+                    ciphertext,
+                    aad,
+                    old,
+                }))
             });
             match item {
                 Ok(item) => piece.items.extend(item),
@@ -190,14 +204,14 @@ impl Campaign<'_> {
         }
     }
 
-    fn aad_of(&self, document: &RawValue) -> Result<Bytes64, Why> {
+    fn aad_of(&self, document: &RawValue) -> Result<Bytes64, ItemError> {
         let Some(pointer) = &self.options.aad_pointer else { return Ok(self.aad()) };
         let value =
-            pointer.find(document).map_err(|error| no_json(&error))?.map_or("", RawValue::get);
+            pointer.find(document).map_err(|error| invalid_json(&error))?.map_or("", RawValue::get);
         let is_number = value.starts_with(|first: char| first == '-' || first.is_ascii_digit());
         let aad = if is_number { Ok(value.to_owned()) } else { serde_json::from_str(value) };
         let aad = aad.map_err(|_| {
-            Why::local(format_args!("the value at {pointer} must be a string or a number"))
+            ItemError::local(format_args!("the value at {pointer} must be a string or a number"))
         })?;
         Ok(aad.into_bytes().into())
     }
@@ -206,17 +220,18 @@ impl Campaign<'_> {
     fn reencrypt(
         &mut self,
         path: &Path,
-        mut items: Vec<Item>,
-        moved: &mut BTreeMap<Old, u64>,
+        mut items: Vec<OutdatedValue>,
+        moved: &mut BTreeMap<OldVersion, u64>,
     ) -> Vec<(Range<usize>, Bytes64)> {
         items.sort_by(|one, other| one.old.key.cmp(&other.old.key));
         let to_aad_length = self.options.to_aad.as_ref().map_or(0, String::len);
-        let size =
-            |item: &Item| (item.ciphertext.0.len() + item.aad.0.len() + to_aad_length) * 4 / 3;
+        let size = |item: &OutdatedValue| {
+            (item.ciphertext.0.len() + item.aad.0.len() + to_aad_length) * 4 / 3
+        };
         let of_each_key = items.chunk_by(|one, other| one.old.key == other.old.key);
         let mut new = Vec::with_capacity(items.len());
         for batch in of_each_key.flat_map(|items| batches(items, size)) {
-            let body = |item: &Item| Reencrypt {
+            let body = |item: &OutdatedValue| Reencrypt {
                 ciphertext: item.ciphertext.clone(),
                 aad: item.aad.clone(),
                 to_key: self.options.to_key.clone(),
@@ -224,16 +239,16 @@ impl Campaign<'_> {
                 accept_compromised: self.options.accept_compromised,
             };
             let bodies = batch.iter().map(body).collect();
-            let results =
-                self.ask(batch.len(), |cluster| cluster.reencrypt(&batch[0].old.key, bodies));
+            let results = self
+                .send_batch(batch.len(), |cluster| cluster.reencrypt(&batch[0].old.key, bodies));
             for (item, result) in batch.iter().zip(results) {
                 match result {
                     Ok(made) => {
                         *moved.entry(item.old.clone()).or_default() += 1;
-                        new.push((item.place.clone(), made.ciphertext));
+                        new.push((item.range.clone(), made.ciphertext));
                     }
                     Err(why) => {
-                        self.report.leave(item.old.clone(), 1);
+                        self.report.add_remaining(item.old.clone(), 1);
                         self.report.fail(path, Some(item.line), why);
                     }
                 }
@@ -243,25 +258,30 @@ impl Campaign<'_> {
     }
 }
 
-impl Pass<'_> {
+impl FilePass<'_> {
     /// Creates the replacement file and copies the already processed chunks into it.
-    fn begin(&self) -> io::Result<Box<Replacement>> {
-        let mut replacement = Replacement::begin(self.path, self.before.clone())?;
-        io::copy(&mut File::open(self.path)?.take(self.passed), &mut replacement.writer)?;
+    fn begin(&self) -> io::Result<Box<FileReplacement>> {
+        let mut replacement = FileReplacement::begin(self.path, self.before.clone())?;
+        io::copy(&mut File::open(self.path)?.take(self.offset), &mut replacement.writer)?;
         Ok(Box::new(replacement))
     }
 }
 
-fn ciphertext(value: &RawValue, pointer: &Pointer) -> Result<Bytes64, Why> {
+fn ciphertext(value: &RawValue, pointer: &JsonPointer) -> Result<Bytes64, ItemError> {
     let text = serde_json::from_str::<String>(value.get()).ok();
     let bytes = text.and_then(|text| Bytes64::parse(&text).ok());
-    bytes.ok_or_else(|| Why::local(format_args!("the value at {pointer} must be a base64 string")))
+    bytes.ok_or_else(|| {
+        ItemError::local(format_args!("the value at {pointer} must be a base64 string"))
+    })
 }
 
 /// Describes invalid JSON. The parser's message is omitted because its line number is relative to
 /// this line.
-fn no_json(error: &serde_json::Error) -> Why {
-    Why::local(format_args!("the line is not one JSON value in UTF-8 (column {})", error.column()))
+fn invalid_json(error: &serde_json::Error) -> ItemError {
+    ItemError::local(format_args!(
+        "the line is not one JSON value in UTF-8 (column {})",
+        error.column()
+    ))
 }
 
 fn splice(

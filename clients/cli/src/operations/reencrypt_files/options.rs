@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
 
-use super::pointer::Pointer;
+use super::pointer::JsonPointer;
 
 #[derive(Args, Debug)]
 pub struct Reencrypt {
@@ -24,10 +24,10 @@ pub struct Reencrypt {
     /// Rewrite JSON lines files that have a ciphertext at this JSON pointer, such as
     /// `/card/number`; repeatable
     #[arg(long = "pointer", value_name = "POINTER", requires = "paths")]
-    pub(crate) pointers: Vec<Pointer>,
+    pub(crate) pointers: Vec<JsonPointer>,
     /// The JSON pointer to each line's additional authenticated data, a string or a number
     #[arg(long, value_name = "POINTER", requires = "pointers", conflicts_with = "aad")]
-    pub(crate) aad_pointer: Option<Pointer>,
+    pub(crate) aad_pointer: Option<JsonPointer>,
     /// Report which ciphertexts use old versions, without rewriting anything
     #[arg(long, requires = "paths")]
     pub(crate) dry_run: bool,

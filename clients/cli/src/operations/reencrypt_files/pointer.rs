@@ -8,16 +8,16 @@ use std::str::FromStr;
 use serde_json::value::RawValue;
 
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(crate) struct Pointer {
+pub(crate) struct JsonPointer {
     text: String,
     steps: Vec<String>,
 }
 
 #[derive(Debug, thiserror::Error)]
 #[error("not a JSON pointer such as /card/number; in a name, ~0 stands for ~ and ~1 for /")]
-pub(crate) struct NoPointer;
+pub(crate) struct InvalidPointer;
 
-impl Pointer {
+impl JsonPointer {
     /// Returns the value as a slice of `document`, or `None` if it is missing or `null`.
     pub(super) fn find<'a>(
         &self,
@@ -42,21 +42,21 @@ impl Pointer {
     }
 }
 
-impl FromStr for Pointer {
-    type Err = NoPointer;
+impl FromStr for JsonPointer {
+    type Err = InvalidPointer;
 
-    fn from_str(text: &str) -> Result<Self, NoPointer> {
+    fn from_str(text: &str) -> Result<Self, InvalidPointer> {
         let mut steps = text.split('/');
         let mut escapes = text.split('~').skip(1);
         if steps.next() != Some("") || !escapes.all(|rest| rest.starts_with(['0', '1'])) {
-            return Err(NoPointer);
+            return Err(InvalidPointer);
         }
         let steps = steps.map(|step| step.replace("~1", "/").replace("~0", "~")).collect();
         Ok(Self { text: text.to_owned(), steps })
     }
 }
 
-impl fmt::Display for Pointer {
+impl fmt::Display for JsonPointer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "\"{}\"", self.text)
     }
@@ -82,11 +82,11 @@ mod tests {
             ("/a/2", None),
             ("/d/x", None),
         ] {
-            let value = pointer.parse::<Pointer>().unwrap().find(document).unwrap();
+            let value = pointer.parse::<JsonPointer>().unwrap().find(document).unwrap();
             assert_eq!(value.map(RawValue::get), found, "{pointer}");
         }
         for wrong in ["card", ".card", "/a~", "/a~2"] {
-            assert!(wrong.parse::<Pointer>().is_err(), "{wrong}");
+            assert!(wrong.parse::<JsonPointer>().is_err(), "{wrong}");
         }
     }
 }

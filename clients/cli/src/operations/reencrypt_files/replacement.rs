@@ -13,7 +13,7 @@ const PREFIX: &str = ".strongroom-";
 const SUFFIX: &str = ".tmp";
 
 /// A temporary file that replaces the original on `finish`, and is deleted if dropped earlier.
-pub(super) struct Replacement {
+pub(super) struct FileReplacement {
     pub(super) writer: BufWriter<File>,
     temporary: PathBuf,
     name: PathBuf,
@@ -25,7 +25,7 @@ pub(super) fn is_temporary(name: &OsStr) -> bool {
     name.to_str().is_some_and(|name| name.starts_with(PREFIX) && name.ends_with(SUFFIX))
 }
 
-impl Replacement {
+impl FileReplacement {
     /// Starts replacing `path`. `before` is the file's metadata from before it was read, used to
     /// detect concurrent changes.
     pub(super) fn begin(path: &Path, before: Metadata) -> io::Result<Self> {
@@ -41,10 +41,10 @@ impl Replacement {
         let temporary = name.with_file_name(format!("{PREFIX}{}{SUFFIX}", hex::encode(random)));
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary);
         let writer = BufWriter::new(
-            file.map_err(because("cannot create a temporary file in its directory"))?,
+            file.map_err(with_context("cannot create a temporary file in its directory"))?,
         );
         let replacement = Self { writer, temporary, name, before };
-        replacement.inherit().map_err(because("cannot preserve its owner and mode"))?;
+        replacement.inherit().map_err(with_context("cannot preserve its owner and mode"))?;
         Ok(replacement)
     }
 
@@ -75,7 +75,7 @@ impl Replacement {
     }
 }
 
-impl Drop for Replacement {
+impl Drop for FileReplacement {
     fn drop(&mut self) {
         // This fails harmlessly if the temporary file was already renamed.
         let _ = fs::remove_file(&self.temporary);
@@ -86,6 +86,6 @@ pub(super) fn changed() -> io::Error {
     io::Error::other("another program changed the file during re-encryption")
 }
 
-fn because(what: &'static str) -> impl Fn(io::Error) -> io::Error {
+fn with_context(what: &'static str) -> impl Fn(io::Error) -> io::Error {
     move |error| io::Error::new(error.kind(), format!("{what}: {error}"))
 }

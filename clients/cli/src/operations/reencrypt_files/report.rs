@@ -6,16 +6,16 @@ use std::path::Path;
 
 use serde::{Serialize, Serializer};
 
-use super::classifier::Old;
-use crate::Failure;
+use super::classifier::OldVersion;
+use crate::CliError;
 use crate::display::output::{count, facts, or_dash, rows};
 use crate::display::page::Page;
 
 /// The maximum number of failures listed individually in the report.
-const NAMED_MAX: usize = 20;
+const MAX_LISTED_FAILURES: usize = 20;
 
 #[derive(Debug, Default, Serialize)]
-pub(super) struct Report {
+pub(super) struct ReencryptReport {
     dry_run: bool,
     /// Whether every path was processed. If not, more old ciphertexts may remain than were counted.
     pub(super) complete: bool,
@@ -29,16 +29,16 @@ pub(super) struct Report {
     pub(super) current: u64,
     pub(super) other_keys: u64,
     #[serde(serialize_with = "by_version")]
-    left: BTreeMap<Old, u64>,
+    left: BTreeMap<OldVersion, u64>,
     failed: u64,
-    /// Details of the first `NAMED_MAX` failures.
-    failures: Vec<Failed>,
+    /// Details of the first `MAX_LISTED_FAILURES` failures.
+    failures: Vec<FailureDetail>,
     #[serde(skip)]
     was_refused: bool,
 }
 
 #[derive(Debug, Serialize)]
-struct Failed {
+struct FailureDetail {
     path: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     line: Option<u64>,
@@ -47,44 +47,45 @@ struct Failed {
 
 /// The reason why a file or ciphertext was not re-encrypted.
 #[derive(Clone, Debug)]
-pub(super) enum Why {
+pub(super) enum ItemError {
     /// The cluster rejected the request.
-    Refused(String),
+    Rejected(String),
     Local(String),
     /// The whole run is stopping early. The cause is reported once, not per item.
     Stopped,
 }
 
-impl Why {
+impl ItemError {
     pub(super) fn local(why: impl Display) -> Self {
         Self::Local(why.to_string())
     }
 }
 
-impl Report {
+impl ReencryptReport {
     pub(super) fn new(dry_run: bool) -> Self {
         Self { dry_run, ..Self::default() }
     }
 
-    pub(super) fn leave(&mut self, old: Old, ciphertexts: u64) {
+    pub(super) fn add_remaining(&mut self, old: OldVersion, ciphertexts: u64) {
         *self.left.entry(old).or_default() += ciphertexts;
     }
 
-    pub(super) fn fail(&mut self, path: &Path, line: Option<u64>, why: Why) {
-        self.was_refused |= matches!(why, Why::Refused(_));
-        let (Why::Refused(why) | Why::Local(why)) = why else { return };
+    pub(super) fn fail(&mut self, path: &Path, line: Option<u64>, why: ItemError) {
+        self.was_refused |= matches!(why, ItemError::Rejected(_));
+        let (ItemError::Rejected(why) | ItemError::Local(why)) = why else { return };
         self.failed += 1;
-        if self.failures.len() < NAMED_MAX {
-            self.failures.push(Failed { path: path.display().to_string(), line, why });
+        if self.failures.len() < MAX_LISTED_FAILURES {
+            self.failures.push(FailureDetail { path: path.display().to_string(), line, why });
         }
     }
 
-    pub(super) fn outcome(&self) -> Result<(), Failure> {
-        let said = || format!("{}: do not retire old versions yet", count(self.failed, "failure"));
+    pub(super) fn outcome(&self) -> Result<(), CliError> {
+        let message =
+            || format!("{}: do not retire old versions yet", count(self.failed, "failure"));
         match self.failed {
             0 => Ok(()),
-            _ if self.was_refused => Err(Failure::Unfit(said())),
-            _ => Err(Failure::Local(said())),
+            _ if self.was_refused => Err(CliError::Rejected(message())),
+            _ => Err(CliError::Local(message())),
         }
     }
 
@@ -109,27 +110,30 @@ impl Report {
         let mut page =
             facts(remarks.map(|(_, (name, value))| (name, value.to_owned())).chain(numbers));
         if !self.left.is_empty() {
-            let row = |(old, left): (&Old, &u64)| {
+            let row = |(old, left): (&OldVersion, &u64)| {
                 [old.key.to_string(), old.version.to_string(), left.to_string()]
             };
             page = page.and(rows(["KEY", "VERSION", "LEFT"], self.left.iter().map(row)));
         }
         if !self.failures.is_empty() {
-            let row = |it: &Failed| [it.path.clone(), or_dash(it.line), it.why.clone()];
+            let row = |it: &FailureDetail| [it.path.clone(), or_dash(it.line), it.why.clone()];
             page = page.and(rows(["PATH", "LINE", "FAILURE"], self.failures.iter().map(row)));
         }
         page
     }
 }
 
-fn by_version<S: Serializer>(left: &BTreeMap<Old, u64>, serializer: S) -> Result<S::Ok, S::Error> {
+fn by_version<S: Serializer>(
+    left: &BTreeMap<OldVersion, u64>,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     #[derive(Serialize)]
-    struct Left<'a> {
+    struct RemainingCount<'a> {
         key: &'a str,
         version: u32,
         ciphertexts: u64,
     }
-    serializer.collect_seq(left.iter().map(|(old, left)| Left {
+    serializer.collect_seq(left.iter().map(|(old, left)| RemainingCount {
         key: &old.key,
         version: old.version,
         ciphertexts: *left,

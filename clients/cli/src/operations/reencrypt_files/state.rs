@@ -7,63 +7,63 @@ use client::Error;
 use indicatif::ProgressBar;
 use wire::{Bytes64, Code};
 
-use super::classifier::{Old, Routes, Standing};
-use super::cluster::{Cluster, Results};
+use super::classifier::{CiphertextClassifier, CiphertextStatus, OldVersion};
+use super::cluster::{BatchResults, KeyApi};
 use super::options::Reencrypt;
-use super::report::{Report, Why};
-use crate::Failure;
+use super::report::{ItemError, ReencryptReport};
+use crate::CliError;
 
-pub(super) struct Campaign<'a> {
+pub(super) struct ReencryptJob<'a> {
     pub(super) options: &'a Reencrypt,
-    pub(super) cluster: &'a dyn Cluster,
+    pub(super) cluster: &'a dyn KeyApi,
     pub(super) interrupted: &'a AtomicBool,
-    pub(super) routes: Routes,
+    pub(super) classifier: CiphertextClassifier,
     /// Encrypted files queued for the next batch request.
-    pub(super) waiting: Vec<Envelope>,
+    pub(super) waiting: Vec<QueuedFile>,
     /// For each `--pointer`, whether it has matched a value in any line. `None` until a line is
     /// read.
-    pub(super) pointed: Option<Vec<bool>>,
+    pub(super) pointer_matched: Option<Vec<bool>>,
     /// The fatal API error that stopped the run, if any.
-    pub(super) halt: Option<Error>,
-    pub(super) report: Report,
+    pub(super) fatal_error: Option<Error>,
+    pub(super) report: ReencryptReport,
     pub(super) bar: ProgressBar,
 }
 
-pub(super) struct Envelope {
+pub(super) struct QueuedFile {
     pub(super) path: PathBuf,
     /// The file's device and inode numbers.
     pub(super) identity: (u64, u64),
     pub(super) wrapped: Vec<u8>,
-    pub(super) old: Old,
+    pub(super) old: OldVersion,
 }
 
-impl Campaign<'_> {
+impl ReencryptJob<'_> {
     pub(super) fn is_stopped(&self) -> bool {
-        self.halt.is_some() || self.interrupted.load(Ordering::Relaxed)
+        self.fatal_error.is_some() || self.interrupted.load(Ordering::Relaxed)
     }
 
     /// Returns the ciphertext's key version if it needs re-encryption; otherwise counts it in the
     /// report. With `is_exposed`, it needs re-encryption even under its key's primary version.
-    pub(super) fn judge(
+    pub(super) fn outdated_version(
         &mut self,
         ciphertext: &[u8],
         is_exposed: bool,
-    ) -> Result<Option<Old>, Why> {
-        if self.halt.is_some() {
-            return Err(Why::Stopped);
+    ) -> Result<Option<OldVersion>, ItemError> {
+        if self.fatal_error.is_some() {
+            return Err(ItemError::Stopped);
         }
-        match self.routes.standing(self.cluster, ciphertext, is_exposed) {
-            Ok(Standing::Old(old)) => return Ok(Some(old)),
-            Ok(Standing::Current) => self.report.current += 1,
-            Ok(Standing::OfOtherKey) => self.report.other_keys += 1,
-            Ok(Standing::Foreign) => {
-                return Err(Why::local(
+        match self.classifier.classify(self.cluster, ciphertext, is_exposed) {
+            Ok(CiphertextStatus::OldVersion(old)) => return Ok(Some(old)),
+            Ok(CiphertextStatus::Current) => self.report.current += 1,
+            Ok(CiphertextStatus::OtherKey) => self.report.other_keys += 1,
+            Ok(CiphertextStatus::Foreign) => {
+                return Err(ItemError::local(
                     "the ciphertext does not belong to a key in this cluster and namespace",
                 ));
             }
             Err(error) => {
-                self.halt = Some(error);
-                return Err(Why::Stopped);
+                self.fatal_error = Some(error);
+                return Err(ItemError::Stopped);
             }
         }
         Ok(None)
@@ -71,26 +71,26 @@ impl Campaign<'_> {
 
     /// Sends one batch. If the cluster rejects the batch, the run continues with other keys. An
     /// error that would affect every later request stops the run.
-    pub(super) fn ask<T>(
+    pub(super) fn send_batch<T>(
         &mut self,
         items: usize,
-        send: impl FnOnce(&dyn Cluster) -> Result<Results<T>, Error>,
-    ) -> Vec<Result<T, Why>> {
+        send: impl FnOnce(&dyn KeyApi) -> Result<BatchResults<T>, Error>,
+    ) -> Vec<Result<T, ItemError>> {
         let why = match (!self.is_stopped()).then(|| send(self.cluster)) {
-            None => Why::Stopped,
+            None => ItemError::Stopped,
             Some(Ok(results)) => {
-                let refused = |problem: wire::Problem| Why::Refused(problem.to_string());
+                let refused = |problem: wire::Problem| ItemError::Rejected(problem.to_string());
                 return results.into_iter().map(|result| result.map_err(refused)).collect();
             }
             Some(Err(Error::Problem(problem)))
                 if problem.status < 500
                     && ![Code::Unauthenticated, Code::RateLimited].contains(&problem.code) =>
             {
-                Why::Refused(problem.to_string())
+                ItemError::Rejected(problem.to_string())
             }
             Some(Err(error)) => {
-                self.halt = Some(error);
-                Why::Stopped
+                self.fatal_error = Some(error);
+                ItemError::Stopped
             }
         };
         (0..items).map(|_| Err(why.clone())).collect()
@@ -104,7 +104,7 @@ impl Campaign<'_> {
         self.options.to_aad.clone().map(|aad| aad.into_bytes().into())
     }
 
-    pub(super) fn tell_progress(&self, path: &Path) {
+    pub(super) fn show_progress(&self, path: &Path) {
         let path = path.to_string_lossy();
         self.bar.set_message(format!(
             "file {}: {}",
@@ -113,20 +113,20 @@ impl Campaign<'_> {
         ));
     }
 
-    pub(super) fn outcome(&mut self) -> Result<(), Failure> {
-        if let Some(error) = self.halt.take() {
+    pub(super) fn outcome(&mut self) -> Result<(), CliError> {
+        if let Some(error) = self.fatal_error.take() {
             return Err(error.into());
         }
         if !self.report.complete {
-            return Err(Failure::local("interrupted: run the same command again to resume"));
+            return Err(CliError::local("interrupted: run the same command again to resume"));
         }
         self.report.outcome()?;
         // Fail if a pointer never matched, so that a typo is not mistaken for a completed
         // migration.
-        let mut pointed = self.options.pointers.iter().zip(self.pointed.iter().flatten());
+        let mut pointed = self.options.pointers.iter().zip(self.pointer_matched.iter().flatten());
         match pointed.find(|(_, has_value)| !**has_value) {
             Some((pointer, _)) => {
-                Err(Failure::local(format_args!("no line has a value at {pointer}")))
+                Err(CliError::local(format_args!("no line has a value at {pointer}")))
             }
             None => Ok(()),
         }

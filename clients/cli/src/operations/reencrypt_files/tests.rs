@@ -11,22 +11,22 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use wire::{Bytes64, Ciphertext, Code, Decrypt, Encrypt, Key, Keys, Plaintext, Problem};
 
-use super::cluster::Results;
+use super::cluster::BatchResults;
 use super::*;
-use crate::testing::typed;
+use crate::testing::parse_args;
 
 const PRIMARY: u32 = 2;
 
-type Event = fn(&Scene, usize) -> Result<(), Error>;
+type BatchHook = fn(&Fixture, usize) -> Result<(), Error>;
 
 /// A temporary directory and a mock cluster with keys `a` and `b`. A key's id is its letter
 /// repeated 16 times.
-struct Scene {
+struct Fixture {
     folder: TempDir,
     /// The size of each batch request received so far.
     batches: RefCell<Vec<usize>>,
     /// A hook that runs before each batch request, given the number of earlier batches.
-    before_batch: Cell<Event>,
+    before_batch: Cell<BatchHook>,
     interrupted: AtomicBool,
 }
 
@@ -50,7 +50,7 @@ fn made(key: &str, aad: &Bytes64, plaintext: &[u8]) -> Ciphertext {
     Ciphertext { ciphertext, key: key.into(), version: PRIMARY, compromised: false }
 }
 
-impl Cluster for Scene {
+impl KeyApi for Fixture {
     fn key(&self, name: &str) -> Result<Key, Error> {
         let at = "2026-07-01T00:00:00.000Z";
         let key = json!({
@@ -75,7 +75,7 @@ impl Cluster for Scene {
         &self,
         key: &str,
         batch: Vec<wire::Reencrypt>,
-    ) -> Result<Results<Ciphertext>, Error> {
+    ) -> Result<BatchResults<Ciphertext>, Error> {
         self.answer(batch, |item| {
             let plaintext = decrypted(key, &item.aad.0, &item.ciphertext.0)?;
             Ok(made(
@@ -86,19 +86,19 @@ impl Cluster for Scene {
         })
     }
 
-    fn decrypt(&self, key: &str, batch: Vec<Decrypt>) -> Result<Results<Plaintext>, Error> {
+    fn decrypt(&self, key: &str, batch: Vec<Decrypt>) -> Result<BatchResults<Plaintext>, Error> {
         self.answer(batch, |item| {
             let plaintext = decrypted(key, &item.aad.0, &item.ciphertext.0)?.into();
             Ok(Plaintext { plaintext, key: key.into(), version: 1, compromised: false })
         })
     }
 
-    fn encrypt(&self, key: &str, batch: Vec<Encrypt>) -> Result<Results<Ciphertext>, Error> {
+    fn encrypt(&self, key: &str, batch: Vec<Encrypt>) -> Result<BatchResults<Ciphertext>, Error> {
         self.answer(batch, |item| Ok(item.plaintext.expose(|bytes| made(key, &item.aad, bytes))))
     }
 }
 
-impl Scene {
+impl Fixture {
     fn new() -> Self {
         Self {
             folder: tempfile::tempdir().unwrap(),
@@ -112,7 +112,7 @@ impl Scene {
         &self,
         batch: Vec<I>,
         each: impl Fn(I) -> Result<T, Code>,
-    ) -> Result<Results<T>, Error> {
+    ) -> Result<BatchResults<T>, Error> {
         self.before_batch.get()(self, self.batches.borrow().len())?;
         self.batches.borrow_mut().push(batch.len());
         let mut results = Vec::new();
@@ -124,9 +124,9 @@ impl Scene {
 
     /// Runs `reencrypt` on the temporary directory and returns its report and exit code.
     fn run(&self, options: &str) -> (Value, u8) {
-        let options = typed(format!("{} {options}", self.folder.path().display()).trim_end());
+        let options = parse_args(format!("{} {options}", self.folder.path().display()).trim_end());
         let (report, outcome) =
-            conduct(&options, self, &self.interrupted, ProgressBar::hidden()).unwrap();
+            run_job(&options, self, &self.interrupted, ProgressBar::hidden()).unwrap();
         (json!(report), outcome.map_or_else(|failure| failure.code(), |()| 0))
     }
 
@@ -168,7 +168,7 @@ fn left(key: &str, ciphertexts: u64) -> Value {
 
 #[test]
 fn encrypted_files_move_once_and_keep_their_content_and_mode() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     let large: Vec<u8> = (0..=250).cycle().take(300_000).collect();
     fs::create_dir(scene.path("below")).unwrap();
     scene.write_envelope("below/large", "a", 1, &large);
@@ -211,7 +211,7 @@ fn encrypted_files_move_once_and_keep_their_content_and_mode() {
 
 #[test]
 fn a_file_that_got_only_a_new_header_gets_a_new_data_key_once() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     scene.write_envelope("moved", "a", 1, b"moved");
     scene.write_envelope("current", "a", PRIMARY, b"current");
     fs::write(scene.path("rows.JSONL"), "{}").unwrap();
@@ -227,7 +227,7 @@ fn a_file_that_got_only_a_new_header_gets_a_new_data_key_once() {
 
 #[test]
 fn a_file_that_can_not_be_rewritten_stays_as_it_is() {
-    let scene = Scene::new();
+    let scene = Fixture::new();
     for name in ["cut", "linked", "sound"] {
         scene.write_envelope(name, "a", 1, &vec![1; 200_000]);
     }
@@ -241,16 +241,16 @@ fn a_file_that_can_not_be_rewritten_stays_as_it_is() {
     let (report, code) = scene.run("--new-data-key");
     assert_eq!((&report["left"], &report["reencrypted"], code), (&left("a", 2), &json!(1), 1));
     let failures = report["failures"].to_string();
-    for told in ["does not open", "2 hard links", "does not belong to a key"] {
-        assert!(failures.contains(told), "{failures}");
+    for expected in ["does not open", "2 hard links", "does not belong to a key"] {
+        assert!(failures.contains(expected), "{failures}");
     }
     assert!(fs::read(scene.path("cut")).unwrap() == cut);
     assert_eq!(scene.names(), 5, "no temporary file is left");
 }
 
 #[test]
-fn of_json_lines_only_the_ciphertexts_change() {
-    let scene = Scene::new();
+fn only_ciphertexts_change_in_json_lines() {
+    let scene = Fixture::new();
     let around = [
         "\u{feff}{ \"n\": 1.50e0, \"id\": 7,\t\"z\": [\"",
         "\"], \"c\" : \"",
@@ -283,8 +283,8 @@ fn of_json_lines_only_the_ciphertexts_change() {
 }
 
 #[test]
-fn a_campaign_that_ends_early_keeps_what_it_has_done() {
-    let scene = Scene::new();
+fn interrupted_run_keeps_its_progress() {
+    let scene = Fixture::new();
     scene.write_rows(std::iter::repeat_n(1, 3_500));
     scene.before_batch.set(|_, before| match before {
         0 => Ok(()),
@@ -317,8 +317,8 @@ fn a_campaign_that_ends_early_keeps_what_it_has_done() {
 }
 
 #[test]
-fn what_another_program_appends_is_not_lost() {
-    let scene = Scene::new();
+fn concurrent_append_is_not_lost() {
+    let scene = Fixture::new();
     scene.write_rows([1].into_iter());
     scene.before_batch.set(|scene, _| {
         let mut file = fs::OpenOptions::new().append(true).open(scene.path("rows.jsonl")).unwrap();
@@ -332,8 +332,8 @@ fn what_another_program_appends_is_not_lost() {
 }
 
 #[test]
-fn a_line_that_is_too_long_is_copied_and_told() {
-    let scene = Scene::new();
+fn overlong_line_is_copied_and_reported() {
+    let scene = Fixture::new();
     scene.write_rows([1].into_iter());
     let long = [vec![b'['; lines::LINE_MAX + 9], b"\n".to_vec()].concat();
     let before = [long.clone(), fs::read(scene.path("rows.jsonl")).unwrap()].concat();
@@ -345,21 +345,21 @@ fn a_line_that_is_too_long_is_copied_and_told() {
 }
 
 #[test]
-fn a_mistyped_pointer_is_no_success() {
-    let scene = Scene::new();
+fn unmatched_pointer_fails() {
+    let scene = Fixture::new();
     scene.write_rows([1].into_iter());
     assert_eq!(scene.run("--pointer /d --dry-run").1, 1);
     assert_eq!(scene.run("--pointer /c --dry-run").1, 0);
 }
 
 #[test]
-fn what_could_not_be_resumed_or_rewritten_is_refused_at_once() {
-    for (words, told) in [
+fn invalid_arguments_are_rejected_before_starting() {
+    for (words, expected) in [
         (". --key a --to-aad x", "another --to-key"),
         ("- --pointer /c", "stdin"),
         (". /dev/null", "neither a file nor a directory"),
     ] {
-        let refused = check(&typed(words)).unwrap_err().to_string();
-        assert!(refused.contains(told), "{refused}");
+        let refused = check(&parse_args(words)).unwrap_err().to_string();
+        assert!(refused.contains(expected), "{refused}");
     }
 }

@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use crypto::stream::MAGIC;
 
 use super::replacement;
-use super::report::Why;
-use super::state::Campaign;
+use super::report::ItemError;
+use super::state::ReencryptJob;
 
 /// File extensions that are treated as JSON lines when walking a directory.
 const EXTENSIONS: [&str; 2] = ["jsonl", "ndjson"];
@@ -23,23 +23,23 @@ pub(super) fn open(path: &Path) -> io::Result<(File, bool)> {
     Ok((file, beginning == MAGIC))
 }
 
-impl Campaign<'_> {
+impl ReencryptJob<'_> {
     /// Processes a file or directory tree. Follows `named` if it is a symlink, but no symlinks
     /// inside it.
     pub(super) fn walk(&mut self, named: &Path) {
         let has_pointers = !self.options.pointers.is_empty();
         if !named.is_dir() {
-            if !self.is_stopped() && !self.take(named, has_pointers) {
+            if !self.is_stopped() && !self.process_file(named, has_pointers) {
                 let why =
                     "the file was not written by `strongroom encrypt`; JSON lines need --pointer";
-                self.report.fail(named, None, Why::local(why));
+                self.report.fail(named, None, ItemError::local(why));
             }
             return;
         }
         let mut directories = vec![named.to_path_buf()];
         while let Some(directory) = directories.pop() {
             let entries = entries(&directory).unwrap_or_else(|error| {
-                self.report.fail(&directory, None, Why::local(error));
+                self.report.fail(&directory, None, ItemError::local(error));
                 Vec::new()
             });
             for (path, kind) in entries {
@@ -53,7 +53,7 @@ impl Campaign<'_> {
                 let is_whole =
                     kind.is_file() && !path.file_name().is_some_and(replacement::is_temporary);
                 let has_lines = is_named_as_lines(&path);
-                if !(is_whole && self.take(&path, has_lines && has_pointers)) {
+                if !(is_whole && self.process_file(&path, has_lines && has_pointers)) {
                     self.report.skipped_files += 1;
                     self.report.skipped_for_pointer += u64::from(is_whole && has_lines);
                 }
@@ -62,19 +62,19 @@ impl Campaign<'_> {
     }
 
     /// Processes one file. Returns `false` if it is neither an encrypted file nor JSON lines.
-    fn take(&mut self, path: &Path, has_lines: bool) -> bool {
+    fn process_file(&mut self, path: &Path, has_lines: bool) -> bool {
         let taken = match open(path) {
             Ok((_, false)) if !has_lines => return false,
             Ok((file, is_envelope)) => {
                 self.report.files += 1;
-                self.tell_progress(path);
+                self.show_progress(path);
                 if is_envelope {
-                    self.take_envelope(path, file)
+                    self.queue_envelope(path, file)
                 } else {
-                    self.take_lines(path, file)
+                    self.process_lines(path, file)
                 }
             }
-            Err(error) => Err(Why::local(error)),
+            Err(error) => Err(ItemError::local(error)),
         };
         if let Err(why) = taken {
             self.report.fail(path, None, why);

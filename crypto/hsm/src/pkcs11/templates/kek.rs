@@ -5,22 +5,22 @@ use cryptoki::mechanism::MechanismType;
 use cryptoki::object::{Attribute, KeyType, ObjectClass};
 use cryptoki::types::Ulong;
 
-use super::object::Storage;
+use super::object::ObjectLifetime;
 use crate::keys::KekId;
-use crate::pkcs11::profile::{DeviceProfile, UnwrapForm};
+use crate::pkcs11::profile::{DeviceProfile, UnwrapAttributes};
 
 /// The labels of all KEKs begin with this.
-pub(crate) const LABEL: &[u8] = b"strongroom/kek/";
+pub(crate) const LABEL_PREFIX: &[u8] = b"strongroom/kek/";
 
 /// The maximum length of a data object's label on a `YubiHSM` 2, in bytes.
-const YUBIHSM_LABEL: usize = 40;
+const YUBIHSM_MAX_LABEL_LEN: usize = 40;
 
 /// The id of the keys that are only made to test the device.
 pub(crate) const TRIAL: KekId = KekId(*b"strongroom trial");
 
 /// The template of a newly generated KEK: a session object that is extractable, so that it can be
 /// wrapped to the recipients.
-pub(crate) fn made(kek: KekId, profile: &DeviceProfile) -> Vec<Attribute> {
+pub(crate) fn generated(kek: KekId, profile: &DeviceProfile) -> Vec<Attribute> {
     let mut template = common(kek, profile.limits_mechanisms());
     template.extend([
         Attribute::ValueLen(Ulong::new(32)),
@@ -34,11 +34,11 @@ pub(crate) fn made(kek: KekId, profile: &DeviceProfile) -> Vec<Attribute> {
 
 /// The template of an imported KEK. The KEK is first imported as a session object and verified, and
 /// only then stored.
-pub(crate) fn accepted(
+pub(crate) fn imported(
     kek: KekId,
-    storage: Storage,
+    storage: ObjectLifetime,
     profile: &DeviceProfile,
-    form: UnwrapForm,
+    form: UnwrapAttributes,
 ) -> Vec<Attribute> {
     let mut template = common(kek, profile.limits_mechanisms());
     template.extend([
@@ -88,7 +88,7 @@ pub(crate) fn sealed(kek: KekId, node: &str, share: Vec<u8>) -> Vec<Attribute> {
 /// 2 keeps.
 pub(crate) fn sealed_searches(kek: KekId) -> [Vec<Attribute>; 2] {
     let label = label(kek);
-    [sealed_search(label.clone()), sealed_search(label[..YUBIHSM_LABEL].to_vec())]
+    [sealed_search(label.clone()), sealed_search(label[..YUBIHSM_MAX_LABEL_LEN].to_vec())]
 }
 
 fn sealed_search(label: Vec<u8>) -> Vec<Attribute> {
@@ -127,5 +127,5 @@ fn common(kek: KekId, limited: bool) -> Vec<Attribute> {
 }
 
 fn label(kek: KekId) -> Vec<u8> {
-    [LABEL, kek.to_string().as_bytes()].concat()
+    [LABEL_PREFIX, kek.to_string().as_bytes()].concat()
 }

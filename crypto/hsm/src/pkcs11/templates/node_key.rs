@@ -8,9 +8,9 @@ use cryptoki::mechanism::MechanismType;
 use cryptoki::object::{Attribute, KeyType, ObjectClass};
 use cryptoki::types::Ulong;
 
-use super::object::Storage;
+use super::object::ObjectLifetime;
 use super::optional::UNWRAP_TEMPLATE;
-use crate::pkcs11::profile::{DeviceProfile, KekPlace};
+use crate::pkcs11::profile::{DeviceProfile, KekLocation};
 
 /// The size of the RSA enrolment key.
 pub(crate) const RSA_BITS: u64 = 3072;
@@ -33,12 +33,12 @@ static YES: u8 = 1;
 
 /// Selects a node's enrolment key or its identity key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Role {
+pub(crate) enum NodeKeyRole {
     Enrolment,
     Identity,
 }
 
-impl Role {
+impl NodeKeyRole {
     fn label(self, name: &str) -> String {
         match self {
             Self::Enrolment => format!("strongroom/enrolment/{name}"),
@@ -62,8 +62,8 @@ impl Role {
     }
 
     /// The attributes that the device must report for the private key before it is trusted.
-    pub(crate) fn expected(self, kek_place: KekPlace) -> Vec<Attribute> {
-        let unseals = self == Self::Enrolment && kek_place == KekPlace::Memory;
+    pub(crate) fn expected(self, kek_place: KekLocation) -> Vec<Attribute> {
+        let unseals = self == Self::Enrolment && kek_place == KekLocation::Memory;
         let mut expected = vec![
             Attribute::Private(true),
             Attribute::Sensitive(true),
@@ -82,7 +82,7 @@ impl Role {
     }
 }
 
-pub(crate) fn enrolment_public(name: &str, storage: Storage) -> Vec<Attribute> {
+pub(crate) fn enrolment_public(name: &str, storage: ObjectLifetime) -> Vec<Attribute> {
     let mut template = vec![
         storage.attribute(),
         Attribute::Private(false),
@@ -93,16 +93,16 @@ pub(crate) fn enrolment_public(name: &str, storage: Storage) -> Vec<Attribute> {
         Attribute::Verify(false),
         Attribute::Modifiable(false),
     ];
-    template.extend(Role::Enrolment.name_of(name));
+    template.extend(NodeKeyRole::Enrolment.name_of(name));
     template
 }
 
 pub(crate) fn enrolment_private(
     name: &str,
-    storage: Storage,
+    storage: ObjectLifetime,
     profile: &DeviceProfile,
 ) -> Vec<Attribute> {
-    let unseals = profile.kek_place == KekPlace::Memory;
+    let unseals = profile.kek_location == KekLocation::Memory;
     let mut template = vec![
         storage.attribute(),
         Attribute::Private(true),
@@ -122,7 +122,7 @@ pub(crate) fn enrolment_private(
     if !unseals {
         template.push(Attribute::VendorDefined((UNWRAP_TEMPLATE, unwrap_template())));
     }
-    template.extend(Role::Enrolment.name_of(name));
+    template.extend(NodeKeyRole::Enrolment.name_of(name));
     template
 }
 
@@ -156,7 +156,7 @@ pub(crate) fn identity_public(name: &str) -> Vec<Attribute> {
         Attribute::Verify(true),
         Attribute::Modifiable(false),
     ];
-    template.extend(Role::Identity.name_of(name));
+    template.extend(NodeKeyRole::Identity.name_of(name));
     template
 }
 
@@ -173,7 +173,7 @@ pub(crate) fn identity_private(name: &str) -> Vec<Attribute> {
         Attribute::Modifiable(false),
         Attribute::Copyable(false),
     ];
-    template.extend(Role::Identity.name_of(name));
+    template.extend(NodeKeyRole::Identity.name_of(name));
     template
 }
 

@@ -4,14 +4,14 @@ use cryptoki::object::{Attribute, ObjectClass};
 
 /// The lifetime of a PKCS#11 object.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Storage {
+pub(crate) enum ObjectLifetime {
     /// The object is stored in the token until it is destroyed.
     Token,
     /// The object is destroyed when its session ends.
     Session,
 }
 
-impl Storage {
+impl ObjectLifetime {
     pub(super) fn attribute(self) -> Attribute {
         Attribute::Token(self == Self::Token)
     }

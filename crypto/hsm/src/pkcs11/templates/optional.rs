@@ -29,7 +29,7 @@ const OPTIONAL: [AttributeType; 6] = [
 
 /// The device rejected the templates, even without their optional attributes.
 #[derive(Debug)]
-pub(crate) struct Refused {
+pub(crate) struct TemplateRejected {
     error: Error,
     /// The required attribute that the device rejects, if it could be identified.
     needed: Option<AttributeType>,
@@ -37,11 +37,11 @@ pub(crate) struct Refused {
 
 /// Calls `make` with the templates, and retries without optional attributes while the device
 /// rejects them.
-pub(crate) fn make<T, const N: usize>(
+pub(crate) fn create_with_fallback<T, const N: usize>(
     templates: [&[Attribute]; N],
     make: impl Fn([Vec<Attribute>; N]) -> Result<T, Error>,
     destroy: impl Fn(T),
-) -> Result<T, Refused> {
+) -> Result<T, TemplateRejected> {
     let has = |kind: &AttributeType| {
         templates.iter().copied().flatten().any(|attribute| is_optional(attribute, *kind))
     };
@@ -58,7 +58,7 @@ pub(crate) fn make<T, const N: usize>(
         if !made.as_ref().is_err_and(is_about_attributes) {
             break;
         }
-        made = make_without(&chosen(&optional, choice));
+        made = make_without(&subset(&optional, choice));
     }
     made.map_err(|error| {
         let is_needed = |kind: &AttributeType| {
@@ -73,13 +73,13 @@ pub(crate) fn make<T, const N: usize>(
         } else {
             None
         };
-        Refused { error, needed }
+        TemplateRejected { error, needed }
     })
 }
 
 /// Returns the attributes selected by the bit mask `choice`. Trying masks in increasing order
 /// ensures that the first success omits no attribute unnecessarily.
-fn chosen(optional: &[AttributeType], choice: u32) -> Vec<AttributeType> {
+fn subset(optional: &[AttributeType], choice: u32) -> Vec<AttributeType> {
     let is_chosen = |(place, _): &(usize, &AttributeType)| choice >> place & 1 == 1;
     optional.iter().enumerate().filter(is_chosen).map(|(_, kind)| *kind).collect()
 }
@@ -88,7 +88,7 @@ fn is_optional(attribute: &Attribute, kind: AttributeType) -> bool {
     attribute.attribute_type() == kind && *attribute != Attribute::Private(true)
 }
 
-impl fmt::Display for Refused {
+impl fmt::Display for TemplateRejected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.needed {
             Some(kind) => write!(f, "it refuses {kind}, which is needed ({})", self.error),
@@ -97,10 +97,10 @@ impl fmt::Display for Refused {
     }
 }
 
-impl From<Refused> for Fault {
-    fn from(refused: Refused) -> Self {
+impl From<TemplateRejected> for Fault {
+    fn from(refused: TemplateRejected) -> Self {
         match refused.needed {
-            Some(_) => Self::Final(HsmError::Refused(refused.to_string())),
+            Some(_) => Self::Permanent(HsmError::Refused(refused.to_string())),
             None => classify(&refused.error),
         }
     }
@@ -128,7 +128,7 @@ mod tests {
     /// templates and the number of test keys destroyed.
     fn pair(refused: &[Attribute]) -> (Result<[Vec<Attribute>; 2], String>, usize) {
         let destroyed = Cell::new(0);
-        let made = make(
+        let made = create_with_fallback(
             [&PUBLIC, &PRIVATE],
             |templates| {
                 let code = RvError::TemplateInconsistent;

@@ -23,7 +23,7 @@ fn ecdh_with_points_and_with_spki() {
             let pkcs8 = pkcs8(algorithm, &ecdsa::sec1(&test.private_key, None)).unwrap();
             let shared =
                 Key::import(algorithm, &bytes(&pkcs8)).unwrap().agree(&test.public_key).ok();
-            tally.judge(
+            tally.check(
                 vector!(file, test),
                 shared.as_ref().map(plain),
                 test.shared_secret.to_vec(),
@@ -40,7 +40,7 @@ fn x25519() {
     for test in groups.iter().flat_map(|group| &group.tests) {
         let key = Key::import(Algorithm::X25519, &bytes(&test.private_key)).unwrap();
         let shared = key.agree(&test.public_key).ok();
-        tally.judge(vector!(file, test), shared.as_ref().map(plain), test.shared_secret.to_vec());
+        tally.check(vector!(file, test), shared.as_ref().map(plain), test.shared_secret.to_vec());
     }
     assert_eq!(tally, Tally(487, 31));
 }

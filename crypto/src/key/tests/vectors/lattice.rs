@@ -6,7 +6,7 @@ use super::{Tally, vector};
 use crate::encoding::der::{OCTET_STRING, element, sequence};
 use crate::key::pkcs8::pkcs8;
 use crate::key::tests::{bytes, plain};
-use crate::key::{Key, PublicKey, Signed};
+use crate::key::{Key, PublicKey, SigningInput};
 
 fn or_empty(bytes: Option<&ByteString>) -> &[u8] {
     bytes.map_or(&[], AsRef::as_ref)
@@ -21,14 +21,15 @@ fn ml_dsa_verifies_and_both_libraries_give_the_same_answers() {
     ];
     let tallies = files.map(|(file, algorithm)| {
         let mut tally = Tally::default();
-        let parameters = crate::key::mldsa::Parameters::of(algorithm).unwrap();
+        let parameters = crate::key::mldsa::Parameters::for_algorithm(algorithm).unwrap();
         for group in mldsa_verify::TestSet::load(file).unwrap().test_groups {
             let public = PublicKey::new(algorithm, group.pubkey.to_vec());
             for test in group.tests {
-                let (signed, context) = (Signed::Message(&test.msg), or_empty(test.ctx.as_ref()));
+                let (signed, context) =
+                    (SigningInput::Message(&test.msg), or_empty(test.ctx.as_ref()));
                 let is_valid =
                     public.verify(Scheme::MlDsa, signed, context, Encoding::Raw, &test.sig);
-                tally.judge(vector!(file, test), is_valid.then_some(()), ());
+                tally.check(vector!(file, test), is_valid.then_some(()), ());
                 // Also run every vector through the `ml-dsa` crate, which would otherwise see only
                 // the few that have a context.
                 let second =
@@ -61,12 +62,13 @@ fn ml_dsa_signs_under_the_key_of_a_seed() {
             let public = PublicKey::new(algorithm, or_empty(group.pubkey.as_ref()).to_vec());
             for test in group.tests {
                 let Some(message) = &test.msg else { continue };
-                let (signed, context) = (Signed::Message(message), or_empty(test.ctx.as_ref()));
+                let (signed, context) =
+                    (SigningInput::Message(message), or_empty(test.ctx.as_ref()));
                 let verified = key.as_ref().and_then(|key| {
                     let signature = key.sign(Scheme::MlDsa, signed, context, Encoding::Raw).ok()?;
                     Some(public.verify(Scheme::MlDsa, signed, context, Encoding::Raw, &signature))
                 });
-                tally.judge(vector!(file, test), verified, true);
+                tally.check(vector!(file, test), verified, true);
             }
         }
         tally
@@ -84,7 +86,7 @@ fn ml_kem<T: std::fmt::Debug + PartialEq>(
         let groups = mlkem::TestSet::load(file).unwrap().test_groups;
         for test in groups.iter().flat_map(|group| &group.tests) {
             let (ours, expected) = run(algorithm, test);
-            tally.judge(vector!(file, test), ours, expected);
+            tally.check(vector!(file, test), ours, expected);
         }
     }
     tally

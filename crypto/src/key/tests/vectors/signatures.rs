@@ -40,7 +40,7 @@ fn ecdsa() {
             }
             for test in group.tests {
                 let verified = verify(&public, (scheme, encoding), &test.msg, &test.sig);
-                tally.judge(vector!(file, test), verified, ());
+                tally.check(vector!(file, test), verified, ());
             }
         }
     }
@@ -56,7 +56,7 @@ fn ed25519() {
         assert_eq!(public.jwk()["x"], base64url(&group.jwk.x));
         for test in group.tests {
             let verified = verify(&public, (Scheme::Ed25519, Raw), &test.msg, &test.sig);
-            tally.judge(vector!(file, test), verified, ());
+            tally.check(vector!(file, test), verified, ());
         }
     }
     assert_eq!(tally, Tally(88, 63));

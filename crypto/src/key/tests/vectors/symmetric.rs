@@ -24,7 +24,7 @@ fn the_suites_below_the_header() {
                 continue;
             }
             let opened = suite.open(&test.key, &test.nonce, &test.aad, &test.ct, &test.tag).ok();
-            tally.judge(vector!(file, test), opened.as_ref().map(plain), test.pt.to_vec());
+            tally.check(vector!(file, test), opened.as_ref().map(plain), test.pt.to_vec());
             if opened.is_some() {
                 let mut sealed = test.pt.to_vec();
                 let tag = suite.seal(&test.key, &test.nonce, &test.aad, &mut sealed).unwrap();
@@ -56,7 +56,7 @@ fn hmac_which_is_never_truncated() {
             let mac = key.mac(&test.msg).unwrap();
             let is_valid = key.verify_mac(&test.msg, &test.tag);
             assert_eq!(is_valid, mac == *test.tag);
-            tally.judge(vector!(file, test), mac.starts_with(&test.tag).then_some(()), ());
+            tally.check(vector!(file, test), mac.starts_with(&test.tag).then_some(()), ());
         }
         tally
     });
@@ -73,7 +73,7 @@ fn hkdf_without_a_salt() {
         if is_unsalted || test.result.must_fail() {
             let key = Key::import(Algorithm::HmacSha256, &bytes(&test.ikm)).unwrap();
             let derived = key.derive(&test.info, test.size).ok();
-            tally.judge(vector!(file, test), derived.as_ref().map(plain), test.okm.to_vec());
+            tally.check(vector!(file, test), derived.as_ref().map(plain), test.okm.to_vec());
         }
     }
     assert_eq!(tally, Tally(24, 3));
@@ -88,7 +88,7 @@ fn key_wrap_with_padding() {
         for test in groups.iter().flat_map(|group| &group.tests) {
             let Ok(key) = Key::import(algorithm, &bytes(&test.key)) else { continue };
             let material = key.unwrap(Scheme::AesKwp, b"", &test.ct).ok();
-            tally.judge(vector!(file, test), material.as_ref().map(plain), test.pt.to_vec());
+            tally.check(vector!(file, test), material.as_ref().map(plain), test.pt.to_vec());
             if let Some(material) = material {
                 assert_eq!(key.wrap(Scheme::AesKwp, b"", &material).unwrap(), *test.ct);
             }

@@ -5,40 +5,40 @@ use std::collections::BTreeMap;
 use openraft::storage::RaftLogStorage;
 use openraft::{RaftLogReader, StorageHelper};
 
-use super::history::Model;
-use super::node::{AUDIT_BEGINS, LONGEST, Node, entry, open, text};
-use super::reference::Reference;
+use super::history::StorageModel;
+use super::node::{ENTRIES_MAX, FIRST_AUDITED_INDEX, NodeStorage, entry, open, text};
+use super::reference::ReferenceRun;
 use crate::config::Config;
 use crate::recovery::RecoveryReport;
 use crate::types::index_of;
 
-pub(super) struct Checked<'a> {
-    pub(super) reference: &'a Reference,
-    pub(super) acknowledged: &'a Model,
-    pub(super) requested: &'a Model,
+pub(super) struct CrashChecker<'a> {
+    pub(super) reference: &'a ReferenceRun,
+    pub(super) acknowledged: &'a StorageModel,
+    pub(super) requested: &'a StorageModel,
 }
 
-impl Checked<'_> {
+impl CrashChecker<'_> {
     /// Recovers a crashed replica and checks that it has all acknowledged data. Returns the
     /// recovery report.
     pub(super) async fn check(&self, config: &Config) -> Result<RecoveryReport, String> {
         let mut node = open(config)?;
         let report = node.report.clone();
-        let checked = self.look(&mut node).await;
+        let checked = self.check_node(&mut node).await;
         node.close().await?;
         checked.map(|()| report)
     }
 
-    pub(super) async fn look(&self, node: &mut Node) -> Result<(), String> {
+    pub(super) async fn check_node(&self, node: &mut NodeStorage) -> Result<(), String> {
         let vote = node.log.read_vote().await.map_err(text)?;
-        let vote = vote.map_or(0, |vote| vote.leader_id().term - 2 * LONGEST);
+        let vote = vote.map_or(0, |vote| vote.leader_id().term - 2 * ENTRIES_MAX);
         ensure(vote == self.acknowledged.vote || vote == self.requested.vote, || {
             format!("the vote is {vote}, acknowledged was {}", self.acknowledged.vote)
         })?;
         let state = node.log.get_log_state().await.map_err(text)?;
         let purged = state.last_purged_log_id.map(|purged| purged.index());
         let found = self.entries(node).await?;
-        let left = |model: &Model| {
+        let left = |model: &StorageModel| {
             let mut entries = model.entries.clone();
             entries.retain(|index, _| Some(*index) > purged);
             entries
@@ -54,11 +54,11 @@ impl Checked<'_> {
             format!("purged up to {purged:?}, and not {purges:?}")
         })?;
 
-        self.agree(node, purged)?;
+        self.check_consistency(node, purged)?;
         // Apply the entries known to be committed, as openraft does at startup.
         let mut helper = StorageHelper::new(&mut node.log, &mut node.machine).with_id(1);
         helper.get_initial_state().await.map_err(text)?;
-        let applied = self.agree(node, purged)?;
+        let applied = self.check_consistency(node, purged)?;
         let committed = node.log.read_committed().await.map_err(text)?;
         ensure(applied >= index_of(committed.as_ref()), || "it applied too little".into())?;
         let last = node.log.get_log_state().await.map_err(text)?.last_log_id;
@@ -69,7 +69,7 @@ impl Checked<'_> {
 
     pub(super) async fn entries(
         &self,
-        node: &mut Node,
+        node: &mut NodeStorage,
     ) -> Result<BTreeMap<u64, (u64, u64)>, String> {
         let entries = node.log.try_get_log_entries(..).await.map_err(text)?;
         let mut found = BTreeMap::new();
@@ -87,25 +87,29 @@ impl Checked<'_> {
     }
 
     /// Checks that state, audit files, snapshots and log agree.
-    pub(super) fn agree(&self, node: &Node, purged: Option<u64>) -> Result<u64, String> {
+    pub(super) fn check_consistency(
+        &self,
+        node: &NodeStorage,
+        purged: Option<u64>,
+    ) -> Result<u64, String> {
         let purged = purged.unwrap_or(0);
-        let note = node.store.note();
-        let applied = note.index();
+        let state_meta = node.store.meta();
+        let applied = state_meta.index();
         ensure(applied >= purged, || {
             format!("the state is {applied}, the log begins at {purged}")
         })?;
         let committed = self.requested.committed;
         ensure(applied < committed.max(1), || format!("{applied} was never committed"))?;
         // The membership entry at index 0 changes no record.
-        let right = self.reference.digests[usize::try_from(applied).map_err(text)?];
-        ensure(note.digest.to_bytes() == right, || {
+        let expected = self.reference.digests[usize::try_from(applied).map_err(text)?];
+        ensure(state_meta.digest.to_bytes() == expected, || {
             format!("the state at {applied} is another than it was")
         })?;
         let files = crate::AuditFiles(node.store.clone());
-        for (index, right) in (AUDIT_BEGINS..=applied).zip(&self.reference.leaves) {
-            let found = files.leaf(index - AUDIT_BEGINS);
+        for (index, expected) in (FIRST_AUDITED_INDEX..=applied).zip(&self.reference.leaves) {
+            let found = files.leaf(index - FIRST_AUDITED_INDEX);
             let is_right =
-                found.as_ref().map_or(self.requested.skipped.contains(&index), |it| it == right);
+                found.as_ref().map_or(self.requested.skipped.contains(&index), |it| it == expected);
             ensure(is_right, || format!("the leaf of entry {index} is {found:?}"))?;
         }
         let newest = node.snapshots.newest().map_or(0, |file| file.index());

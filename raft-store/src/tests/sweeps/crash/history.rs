@@ -7,10 +7,10 @@ use openraft::RaftSnapshotBuilder;
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use wal::fault::Random;
 
-use super::node::{LONGEST, Node, UNCOMMITTED, open, term, text};
-use super::reference::Reference;
+use super::node::{ENTRIES_MAX, NodeStorage, UNCOMMITTED, open, term, text};
+use super::reference::ReferenceRun;
 use crate::config::Config;
-use crate::fatal::Fatal;
+use crate::fatal::FatalSignal;
 use crate::recovery;
 use crate::storage::files::write_durably;
 use crate::types::{Vote, log_id};
@@ -86,7 +86,7 @@ pub(super) fn history(seed: u64) -> Vec<Step> {
 
 /// The expected content of the log and the vote.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Model {
+pub(super) struct StorageModel {
     pub(super) created: bool,
     pub(super) vote: u64,
     pub(super) purged: Option<u64>,
@@ -100,7 +100,7 @@ pub(super) struct Model {
     pub(super) skipped: Vec<u64>,
 }
 
-impl Model {
+impl StorageModel {
     pub(super) fn next(&self) -> u64 {
         self.entries.keys().next_back().map_or(self.committed, |last| last + 1)
     }
@@ -121,25 +121,25 @@ impl Model {
 }
 
 /// Runs a sequence of storage operations on one disk until one fails.
-pub(super) struct Run<'a> {
-    reference: &'a Reference,
+pub(super) struct HistoryRunner<'a> {
+    reference: &'a ReferenceRun,
     config: Config,
-    pub(super) node: Option<Node>,
+    pub(super) node: Option<NodeStorage>,
     /// The expected contents of the storage after all acknowledged operations.
-    pub(super) acknowledged: Model,
+    pub(super) acknowledged: StorageModel,
     /// The expected contents including the operation in progress, which a crash may leave undone or
     /// partly done.
-    pub(super) requested: Model,
+    pub(super) requested: StorageModel,
     pub(super) step: Step,
 }
 
-impl<'a> Run<'a> {
-    pub(super) fn new(reference: &'a Reference, config: Config) -> Self {
-        let (acknowledged, requested) = (Model::default(), Model::default());
+impl<'a> HistoryRunner<'a> {
+    pub(super) fn new(reference: &'a ReferenceRun, config: Config) -> Self {
+        let (acknowledged, requested) = (StorageModel::default(), StorageModel::default());
         Self { reference, config, node: None, acknowledged, requested, step: Step::Create }
     }
 
-    pub(super) async fn all(&mut self, steps: &[Step]) {
+    pub(super) async fn run_all(&mut self, steps: &[Step]) {
         for step in steps {
             self.step = *step;
             if self.step(*step).await.is_err() {
@@ -153,9 +153,9 @@ impl<'a> Run<'a> {
         let model = &mut self.requested;
         match (step, &mut self.node) {
             (Step::Create, node) => {
-                let made = recovery::create(&self.config, &Fatal::new()).map_err(text)?;
+                let made = recovery::create(&self.config, &FatalSignal::new()).map_err(text)?;
                 model.created = true;
-                *node = Some(Node::of(made, &self.config));
+                *node = Some(NodeStorage::new(made, &self.config));
             }
             (Step::Reopen, node) => {
                 node.take().ok_or("it is closed")?.close().await?;
@@ -178,7 +178,7 @@ impl<'a> Run<'a> {
             }
             (Step::Vote, Some(node)) => {
                 model.vote += 1;
-                let vote = Vote::new(model.vote + 2 * LONGEST, 1);
+                let vote = Vote::new(model.vote + 2 * ENTRIES_MAX, 1);
                 node.log.save_vote(&vote).await.map_err(text)?;
             }
             (Step::Flush, Some(node)) => node.store.flush().await.map_err(text)?,
@@ -205,7 +205,7 @@ impl<'a> Run<'a> {
 
     pub(super) async fn append(&mut self, count: u64) -> Result<(), String> {
         let (model, node) = (&mut self.requested, self.node.as_mut().ok_or("it is closed")?);
-        if model.next() + count > LONGEST || model.next() > model.committed {
+        if model.next() + count > ENTRIES_MAX || model.next() > model.committed {
             return Ok(());
         }
         let first = model.next();

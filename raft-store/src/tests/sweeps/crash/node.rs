@@ -12,10 +12,10 @@ use super::super::simulated_disk::{REPLICA, SimulatedDisk};
 use crate::config::Config;
 use crate::consensus::log_store::LogStore;
 use crate::disk_budget::DiskBudget;
-use crate::fatal::Fatal;
-use crate::recovery::{self, Opened, RecoveryReport};
+use crate::fatal::FatalSignal;
+use crate::recovery::{self, OpenStorage, RecoveryReport};
 use crate::snapshots::SnapshotDirectory;
-use crate::state::{StateMachine, Store};
+use crate::state::{StateMachine, StateStore};
 use crate::tests::commands::{
     CLUSTER, LINEAGE, begin_audit, create_key, initialise, switch_format,
 };
@@ -23,12 +23,12 @@ use crate::types::{Entry, Proposal, log_id};
 
 /// The number of log entries in the crash-free reference run, and so the most that any test run may
 /// write.
-pub(super) const LONGEST: u64 = 400;
+pub(super) const ENTRIES_MAX: u64 = 400;
 /// The reference run saves a snapshot at this interval of entries. Tests install these as if sent
 /// by a leader.
 pub(super) const LEADER_SNAPSHOT_EVERY: u64 = 20;
 /// The log index of the entry that produces audit leaf 0. Each later entry produces one more leaf.
-pub(super) const AUDIT_BEGINS: u64 = 3;
+pub(super) const FIRST_AUDITED_INDEX: u64 = 3;
 /// An offset added to the payload numbers of entries that are never committed, to keep them
 /// distinct.
 pub(super) const UNCOMMITTED: u64 = 1_000_000;
@@ -53,7 +53,7 @@ pub(super) fn entry(index: u64, term: u64, number: u64) -> Entry {
         )),
         1 => EntryPayload::Normal(Proposal(initialise().to_bytes())),
         2 => EntryPayload::Normal(Proposal(switch_format(model::AUDIT_FORMAT).to_bytes())),
-        AUDIT_BEGINS => EntryPayload::Normal(Proposal(begin_audit(4).to_bytes())),
+        FIRST_AUDITED_INDEX => EntryPayload::Normal(Proposal(begin_audit(4).to_bytes())),
         number => EntryPayload::Normal(Proposal(create_key(number).to_bytes())),
     };
     Entry { log_id: log_id(term, index), payload }
@@ -65,19 +65,19 @@ pub(super) fn term(index: u64) -> u64 {
     2 * index + 2
 }
 
-pub(super) struct Node {
+pub(super) struct NodeStorage {
     pub(super) log: LogStore,
     pub(super) machine: StateMachine,
-    pub(super) store: Arc<Store>,
+    pub(super) store: Arc<StateStore>,
     pub(super) snapshots: Arc<SnapshotDirectory>,
     pub(super) wal: wal::Log,
     pub(super) report: RecoveryReport,
     _lock: std::fs::File,
 }
 
-impl Node {
-    pub(super) fn of(opened: Opened, config: &Config) -> Self {
-        let Opened { lock, log, store, snapshots, report } = opened;
+impl NodeStorage {
+    pub(super) fn new(opened: OpenStorage, config: &Config) -> Self {
+        let OpenStorage { lock, log, store, snapshots, report } = opened;
         let machine = StateMachine::new(
             Arc::clone(&store),
             Arc::clone(&snapshots),
@@ -125,7 +125,7 @@ pub(super) fn text(error: impl ToString) -> String {
     error.to_string()
 }
 
-pub(super) fn open(config: &Config) -> Result<Node, String> {
-    let opened = recovery::open(config, &Fatal::new(), &recovery::no_peers).map_err(text)?;
-    Ok(Node::of(opened, config))
+pub(super) fn open(config: &Config) -> Result<NodeStorage, String> {
+    let opened = recovery::open(config, &FatalSignal::new(), &recovery::no_peers).map_err(text)?;
+    Ok(NodeStorage::new(opened, config))
 }

@@ -8,31 +8,33 @@ use openraft::storage::RaftStateMachine;
 
 use super::super::scratch;
 use super::super::simulated_disk::SimulatedDisk;
-use super::node::{LEADER_SNAPSHOT_EVERY, LONGEST, Node, config, term};
-use crate::fatal::Fatal;
+use super::node::{ENTRIES_MAX, LEADER_SNAPSHOT_EVERY, NodeStorage, config, term};
+use crate::fatal::FatalSignal;
 use crate::recovery;
 
 /// The state digest at every log index, the audit leaves and some snapshots, taken from a replica
 /// that never crashed.
-pub(super) struct Reference {
+pub(super) struct ReferenceRun {
     pub(super) digests: Vec<[u8; 32]>,
     pub(super) leaves: Vec<Vec<u8>>,
     pub(super) leader_snapshots: BTreeMap<u64, (crate::types::SnapshotMeta, Vec<u8>)>,
 }
 
-impl Reference {
+impl ReferenceRun {
     pub(super) async fn make() -> Self {
         let root = scratch();
         let disk = SimulatedDisk::new(root.path());
         let config = config(&disk, root.path(), Duration::from_hours(1));
-        let mut node =
-            Node::of(recovery::create(&config, &Fatal::new()).expect("it is created"), &config);
+        let mut node = NodeStorage::new(
+            recovery::create(&config, &FatalSignal::new()).expect("it is created"),
+            &config,
+        );
         let mut digests = Vec::new();
         let mut leader_snapshots = BTreeMap::new();
-        for index in 0..LONGEST {
+        for index in 0..ENTRIES_MAX {
             node.append(vec![(index, term(index), index)]).await.expect("it is appended");
             node.apply(index..=index).await.expect("it is applied");
-            digests.push(node.store.note().digest.to_bytes());
+            digests.push(node.store.meta().digest.to_bytes());
             if index > 0 && index.is_multiple_of(LEADER_SNAPSHOT_EVERY) {
                 let mut builder = node.machine.get_snapshot_builder().await;
                 let built = builder.build_snapshot().await.expect("the snapshot is built");
@@ -42,7 +44,8 @@ impl Reference {
             }
         }
         let files = crate::AuditFiles(node.store.clone());
-        let leaves = files.kept().map(|index| files.leaf(index).expect("it has all")).collect();
+        let leaves =
+            files.retained_range().map(|index| files.leaf(index).expect("it has all")).collect();
         Self { digests, leaves, leader_snapshots }
     }
 }

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// A restarted member that has not caught up within this time counts as hung.
-pub(super) const TAKE_PART_MAX: Duration = Duration::from_secs(20);
+pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
-pub(super) enum Damage {
+pub(super) enum CorruptionKind {
     BitFlip,
     ZeroedPage,
     Truncation,
@@ -18,9 +18,9 @@ pub(super) enum Damage {
 /// One corruption to apply to the stopped member. `path` is relative to its data directory; an
 /// empty path means the whole directory.
 #[derive(Clone, Debug)]
-pub(super) struct Case {
+pub(super) struct CorruptionCase {
     pub(super) kind: &'static str,
-    pub(super) damage: Damage,
+    pub(super) damage: CorruptionKind,
     pub(super) path: PathBuf,
     pub(super) at: usize,
 }
@@ -35,7 +35,7 @@ pub(super) enum Verdict {
     /// The member's records, audit leaves or log entries differ from its peers'.
     Wrong(String),
     /// The member participated in Raft although it had lost a vote or an acknowledged entry.
-    Forgot,
+    LostPromise,
     /// The member started, but neither caught up nor stopped.
     Hung,
 }

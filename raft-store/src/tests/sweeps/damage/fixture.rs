@@ -11,10 +11,10 @@ use tokio::time::Instant;
 use wal::fault::Random;
 
 use super::super::{scratch, size};
-use super::case::{Case, Damage, TAKE_PART_MAX, Verdict, kind};
+use super::case::{CATCH_UP_TIMEOUT, CorruptionCase, CorruptionKind, Verdict, kind};
 use super::leaves;
 use crate::tests::commands::{CLUSTER, begin_audit, create_key, switch_format};
-use crate::tests::test_cluster::{TestCluster, copy, doubted_by, soon, until, within};
+use crate::tests::test_cluster::{TestCluster, copy, fenced_by, test_deadline, wait_until, within};
 use crate::{OpenError, RecoveryReport, Replica, Role};
 
 const PAGE: usize = 4096;
@@ -23,7 +23,7 @@ const PAGE: usize = 4096;
 const VICTIM: u64 = 3;
 
 /// The vote and the entries in a replica's log.
-pub(super) struct Promised {
+pub(super) struct LogContents {
     /// The term of the last vote.
     vote: u64,
     /// The log entries, by index.
@@ -31,16 +31,16 @@ pub(super) struct Promised {
     last: u64,
 }
 
-impl Promised {
+impl LogContents {
     /// Reads the vote and entries from a copy of the log, because opening a log modifies it.
     /// Returns `None` if the log fails to open.
-    pub(super) fn of(dir: &Path, scratch: &Path) -> Option<Self> {
+    pub(super) fn read(dir: &Path, scratch: &Path) -> Option<Self> {
         let _ = fs::remove_dir_all(scratch);
         if !dir.join("log").exists() {
             return None;
         }
         copy(&dir.join("log"), scratch);
-        let identity = wal::Identity { cluster: CLUSTER.0, node: VICTIM };
+        let identity = wal::LogOwner { cluster: CLUSTER.0, node: VICTIM };
         let options = wal::Options { segment_bytes: SEGMENT, ..wal::Options::new(identity) };
         let (log, found) = wal::Log::open(scratch, options).ok()?;
         let vote: Option<crate::types::Vote> =
@@ -83,7 +83,7 @@ pub(super) async fn write(leader: &Replica, next: &mut u64, keys: u64, purged: u
     while *next < end || leader.status().purged_index <= purged {
         let batch = (*next..*next + 20).map(|number| {
             let leader = leader.clone();
-            tokio::spawn(async move { leader.propose(create_key(number), soon()).await })
+            tokio::spawn(async move { leader.propose(create_key(number), test_deadline()).await })
         });
         for proposal in batch.collect::<Vec<_>>() {
             proposal.await.expect("no panic").expect("the proposal commits");
@@ -100,16 +100,16 @@ pub(super) const SEGMENT: u64 = 64 << 10;
 
 /// A cluster whose third member is stopped, with a current and an older copy of that member's
 /// files.
-pub(super) struct Scene {
+pub(super) struct CorruptionFixture {
     pub(super) cluster: TestCluster,
     leader: Replica,
-    whole: PathBuf,
+    intact: PathBuf,
     older: PathBuf,
-    promised: Promised,
+    promised: LogContents,
 }
 
-impl Scene {
-    pub(super) async fn set() -> Self {
+impl CorruptionFixture {
+    pub(super) async fn new() -> Self {
         let mut cluster = TestCluster::on(scratch(), 3);
         cluster.adjust = |config| {
             config.segment_bytes = SEGMENT;
@@ -120,11 +120,11 @@ impl Scene {
         };
         let replicas = cluster.form().await;
         for command in [switch_format(model::AUDIT_FORMAT), begin_audit(8)] {
-            replicas[0].propose(command, soon()).await.expect("the proposal commits");
+            replicas[0].propose(command, test_deadline()).await.expect("the proposal commits");
         }
         let (mut next, keys) = (1, size("SWEEP_KEYS", 300));
         write(&replicas[0], &mut next, keys, 0).await;
-        until("it has applied all", || caught_up(&replicas[2], &replicas[0])).await;
+        wait_until("it has applied all", || caught_up(&replicas[2], &replicas[0])).await;
         drop(replicas);
         within(20, cluster.stop(VICTIM)).await;
         let older = cluster.dir(VICTIM).with_extension("older");
@@ -134,53 +134,55 @@ impl Scene {
         // Move on from the older copy: cast new votes, build new snapshots, and purge the log past
         // the copy's state.
         let (first, second) = (cluster.replica(1), cluster.replica(2));
-        first.transfer_leader(NodeId(2), soon()).await.expect("leadership is transferred");
-        until("the second leads", || second.status().role == Role::Leader).await;
-        second.transfer_leader(NodeId(1), soon()).await.expect("and back");
-        until("the first leads", || first.status().role == Role::Leader).await;
+        first.transfer_leader(NodeId(2), test_deadline()).await.expect("leadership is transferred");
+        wait_until("the second leads", || second.status().role == Role::Leader).await;
+        second.transfer_leader(NodeId(1), test_deadline()).await.expect("and back");
+        wait_until("the first leads", || first.status().role == Role::Leader).await;
         let purged = first.status().applied_index;
         write(&first, &mut next, keys / 2, purged).await;
-        until("it has applied all", || caught_up(&victim, &first)).await;
-        until("it has purged as well", || victim.status().purged_index > purged).await;
+        wait_until("it has applied all", || caught_up(&victim, &first)).await;
+        wait_until("it has purged as well", || victim.status().purged_index > purged).await;
         // If the member caught up by snapshot, it lacks some audit leaves. Fill them in first.
-        leaves::mend(&victim.audit(), &first.audit()).expect("nothing is damaged yet");
-        victim.audit().keep_sidecar(0, leaves::SIDECAR).expect("write succeeds");
+        leaves::verify_and_repair(&victim.audit(), &first.audit()).expect("nothing is damaged yet");
+        victim.audit().write_sidecar(0, leaves::SIDECAR).expect("write succeeds");
         drop(victim);
         within(20, cluster.stop(VICTIM)).await;
         let whole = cluster.dir(VICTIM).with_extension("whole");
         fs::rename(cluster.dir(VICTIM), &whole).expect("rename succeeds");
-        leave_behind(&whole, &older);
-        let promised =
-            Promised::of(&whole, &whole.with_extension("scratch")).expect("the data is intact");
-        Self { cluster, leader: first, whole, older, promised }
+        add_leftover_files(&whole, &older);
+        let promised = LogContents::read(&whole, &whole.with_extension("scratch"))
+            .expect("the data is intact");
+        Self { cluster, leader: first, intact: whole, older, promised }
     }
 
     /// Lists every kind of corruption for every page of every file, except those that would change
     /// nothing.
-    pub(super) fn cases(&self) -> Vec<Case> {
+    pub(super) fn cases(&self) -> Vec<CorruptionCase> {
         let mut cases = Vec::new();
         let mut random = Random(1);
-        for path in files(&self.whole) {
+        for path in files(&self.intact) {
             let kind = kind(&path);
-            let case = |damage, at| Case { kind, damage, path: path.clone(), at };
-            let bytes = fs::read(self.whole.join(&path)).expect("read succeeds");
+            let case = |damage, at| CorruptionCase { kind, damage, path: path.clone(), at };
+            let bytes = fs::read(self.intact.join(&path)).expect("read succeeds");
             for start in (0..bytes.len()).step_by(PAGE) {
                 let page = &bytes[start..bytes.len().min(start + PAGE)];
                 let within = usize::try_from(random.below(page.len() as u64)).expect("a page");
-                cases.push(case(Damage::BitFlip, start + within));
+                cases.push(case(CorruptionKind::BitFlip, start + within));
                 if page.iter().any(|byte| *byte != 0) {
-                    cases.push(case(Damage::ZeroedPage, start));
+                    cases.push(case(CorruptionKind::ZeroedPage, start));
                 }
-                cases.push(case(Damage::Truncation, start));
+                cases.push(case(CorruptionKind::Truncation, start));
             }
             if (1..PAGE).contains(&bytes.len()) {
                 // Small files have only one page, so flip bits in many of their bytes.
-                cases.extend((0..bytes.len()).step_by(7).map(|at| case(Damage::BitFlip, at)));
-                cases.push(case(Damage::Truncation, bytes.len() - 1));
+                cases.extend(
+                    (0..bytes.len()).step_by(7).map(|at| case(CorruptionKind::BitFlip, at)),
+                );
+                cases.push(case(CorruptionKind::Truncation, bytes.len() - 1));
             }
-            cases.push(case(Damage::Deletion, 0));
+            cases.push(case(CorruptionKind::Deletion, 0));
             if fs::read(self.older.join(&path)).is_ok_and(|older| older != bytes) {
-                cases.push(case(Damage::OlderCopy, 0));
+                cases.push(case(CorruptionKind::OlderCopy, 0));
             }
         }
         for (kind, path) in [
@@ -190,16 +192,26 @@ impl Scene {
             ("the audit files", "audit"),
         ] {
             let path = PathBuf::from(path);
-            cases.push(Case { kind, damage: Damage::Deletion, path: path.clone(), at: 0 });
-            cases.push(Case { kind, damage: Damage::OlderCopy, path, at: 0 });
+            cases.push(CorruptionCase {
+                kind,
+                damage: CorruptionKind::Deletion,
+                path: path.clone(),
+                at: 0,
+            });
+            cases.push(CorruptionCase { kind, damage: CorruptionKind::OlderCopy, path, at: 0 });
         }
         let path = PathBuf::new();
-        cases.push(Case { kind: "the whole disk", damage: Damage::OlderCopy, path, at: 0 });
+        cases.push(CorruptionCase {
+            kind: "the whole disk",
+            damage: CorruptionKind::OlderCopy,
+            path,
+            at: 0,
+        });
         cases
     }
 
     /// Applies the damage to a copy of the member's files.
-    pub(super) fn damage(&self, case: &Case) {
+    pub(super) fn damage(&self, case: &CorruptionCase) {
         self.restore();
         let dir = self.cluster.dir(VICTIM);
         let (path, older) = (dir.join(&case.path), self.older.join(&case.path));
@@ -209,37 +221,37 @@ impl Scene {
             fs::write(&path, bytes).expect("write succeeds");
         };
         match case.damage {
-            Damage::BitFlip => change(&|bytes| bytes[case.at] ^= 1 << (case.at % 8)),
-            Damage::ZeroedPage => change(&|bytes| {
+            CorruptionKind::BitFlip => change(&|bytes| bytes[case.at] ^= 1 << (case.at % 8)),
+            CorruptionKind::ZeroedPage => change(&|bytes| {
                 let end = bytes.len().min(case.at + PAGE);
                 bytes[case.at..end].fill(0);
             }),
-            Damage::Truncation => change(&|bytes| bytes.truncate(case.at)),
-            Damage::Deletion if path.is_dir() => {
+            CorruptionKind::Truncation => change(&|bytes| bytes.truncate(case.at)),
+            CorruptionKind::Deletion if path.is_dir() => {
                 fs::remove_dir_all(&path).expect("removal succeeds")
             }
-            Damage::Deletion => fs::remove_file(&path).expect("removal succeeds"),
-            Damage::OlderCopy if path.is_dir() => {
+            CorruptionKind::Deletion => fs::remove_file(&path).expect("removal succeeds"),
+            CorruptionKind::OlderCopy if path.is_dir() => {
                 fs::remove_dir_all(&path).expect("removal succeeds");
                 copy(&older, &path);
             }
-            Damage::OlderCopy => drop(fs::copy(&older, &path).expect("it copies")),
+            CorruptionKind::OlderCopy => drop(fs::copy(&older, &path).expect("it copies")),
         }
     }
 
     pub(super) fn restore(&self) {
         let dir = self.cluster.dir(VICTIM);
         let _ = fs::remove_dir_all(&dir);
-        copy(&self.whole, &dir);
+        copy(&self.intact, &dir);
     }
 
     /// Returns a failure verdict if the corrupted log opens but has lost or changed a vote or an
     /// entry.
     pub(super) fn log_verdict(&self) -> Option<Verdict> {
         let dir = self.cluster.dir(VICTIM);
-        let found = Promised::of(&dir, &dir.with_extension("scratch"))?;
+        let found = LogContents::read(&dir, &dir.with_extension("scratch"))?;
         if found.vote < self.promised.vote || found.last < self.promised.last {
-            return Some(Verdict::Forgot);
+            return Some(Verdict::LostPromise);
         }
         let other = |entry: &wal::Entry| {
             self.promised.entries.get(&entry.index).is_some_and(|right| right != entry)
@@ -248,7 +260,7 @@ impl Scene {
         wrong.map(|entry| Verdict::Wrong(format!("entry {} has changed", entry.index)))
     }
 
-    pub(super) async fn judge(&mut self, case: &Case) -> Verdict {
+    pub(super) async fn run_case(&mut self, case: &CorruptionCase) -> Verdict {
         self.damage(case);
         self.start().await
     }
@@ -260,11 +272,11 @@ impl Scene {
             Err(error) => return Verdict::Refused(name(&error)),
         };
         let verdict = match log_verdict {
-            Some(Verdict::Forgot) if report.doubted_by.is_some() => {
-                self.makes_good(&victim, &report).await
+            Some(Verdict::LostPromise) if report.doubted_by.is_some() => {
+                self.check_resync(&victim, &report).await
             }
             Some(skipped) => skipped,
-            None => self.takes_part(&victim, &report).await,
+            None => self.check_rejoin(&victim, &report).await,
         };
         drop(victim);
         self.cluster.kill(VICTIM);
@@ -273,22 +285,22 @@ impl Scene {
 
     /// Waits for the member's fence to lift, and checks that it has recovered its lost term and
     /// entries by then.
-    async fn makes_good(&self, victim: &Replica, report: &RecoveryReport) -> Verdict {
-        until("the fence is lifted", || doubted_by(victim).is_none()).await;
+    async fn check_resync(&self, victim: &Replica, report: &RecoveryReport) -> Verdict {
+        wait_until("the fence is lifted", || fenced_by(victim).is_none()).await;
         let status = victim.status();
         if status.term < self.promised.vote
             || status.last_log_index.max(status.applied_index) < self.promised.last
         {
-            return Verdict::Forgot;
+            return Verdict::LostPromise;
         }
-        let verdict = self.takes_part(victim, report).await;
+        let verdict = self.check_rejoin(victim, report).await;
         if verdict == Verdict::Intact { Verdict::Repaired("after a doubt".into()) } else { verdict }
     }
 
-    pub(super) async fn takes_part(&self, victim: &Replica, report: &RecoveryReport) -> Verdict {
-        let deadline = Instant::now() + TAKE_PART_MAX;
+    pub(super) async fn check_rejoin(&self, victim: &Replica, report: &RecoveryReport) -> Verdict {
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         let agreed = tokio::select! {
-            agreed = self.agrees(victim, deadline) => agreed,
+            agreed = self.compare_with_leader(victim, deadline) => agreed,
             why = victim.fatal() => return Verdict::Refused(format!("stopped: {why}")),
         };
         let move_to_quarantine = |file: &str| {
@@ -299,11 +311,13 @@ impl Scene {
                 .flatten()
                 .any(|entry| entry.file_name().to_string_lossy().ends_with(file))
         };
-        let had_holes =
-            match agreed.as_ref().map(|_| leaves::mend(&victim.audit(), &self.leader.audit())) {
-                Some(Err(why)) => return Verdict::Wrong(why),
-                mended => mended == Some(Ok(true)),
-            };
+        let had_holes = match agreed
+            .as_ref()
+            .map(|_| leaves::verify_and_repair(&victim.audit(), &self.leader.audit()))
+        {
+            Some(Err(why)) => return Verdict::Wrong(why),
+            repaired => repaired == Some(Ok(true)),
+        };
         match agreed {
             None => Verdict::Hung,
             Some(Some(why)) => Verdict::Wrong(format!("{why}, after {report:?}")),
@@ -321,7 +335,7 @@ impl Scene {
 
     /// Compares the member's records with the leader's at the same log index, and describes any
     /// difference. The outer `None` means that the member did not catch up in time.
-    pub(super) async fn agrees(
+    pub(super) async fn compare_with_leader(
         &self,
         victim: &Replica,
         deadline: Instant,
@@ -348,7 +362,7 @@ impl Scene {
 
 /// Adds the files that an interrupted startup and an earlier quarantine leave behind, so that they
 /// are corrupted too.
-pub(super) fn leave_behind(whole: &Path, older: &Path) {
+pub(super) fn add_leftover_files(whole: &Path, older: &Path) {
     for dir in [whole, older] {
         fs::write(dir.join("state/OPENING"), "1\n").expect("write succeeds");
         let quarantine = dir.join("quarantine");

@@ -1,10 +1,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{Cluster, Exposure, KekEpoch, KekPolicy, Succession, Wraps};
+use model::{Cluster, Exposure, KekEpoch, KekPolicy, Succession, WrapCounts};
 use model_types::{ClusterId, KekId, Revision, Span, Time};
 use trust::Operators;
 
-use super::super::observed_state::{Raft, Under};
+use super::super::observed_state::{RaftProgress, VersionCounts};
 use super::*;
 use crate::test_members::{LINEAGE, member, statement};
 
@@ -33,11 +33,11 @@ fn epoch(number: u32, state: EpochState, shares: &[u64], acknowledged: &[u64]) -
 }
 
 /// Returns the state seen by the leader of a three-node cluster with no pending work.
-fn at_rest() -> Facts {
+fn steady_state() -> ObservedState {
     let statements: BTreeMap<_, _> = (1..=3).map(|node| (NodeId(node), statement(node))).collect();
-    Facts {
+    ObservedState {
         me: ONE,
-        leads: true,
+        is_leader: true,
         slot_healthy: true,
         cluster: Cluster {
             id: ClusterId([1; 16]),
@@ -50,12 +50,12 @@ fn at_rest() -> Facts {
             revision: Revision(9),
         },
         epochs: vec![epoch(2, EpochState::Active, &[1, 2, 3], &[1, 2, 3])],
-        under: BTreeMap::new(),
+        version_counts: BTreeMap::new(),
         members: statements.values().map(|statement| member(statement, &[])).collect(),
         statements,
-        held: BTreeSet::from([kek(2)]),
+        keks_in_slot: BTreeSet::from([kek(2)]),
         moved: false,
-        raft: Raft {
+        raft: RaftProgress {
             voters: nodes(&[1, 2, 3]),
             learners: BTreeSet::new(),
             joint: false,
@@ -63,22 +63,22 @@ fn at_rest() -> Facts {
             committed: 9000,
         },
         kits: BTreeSet::new(),
-        believed_kits: BTreeMap::new(),
+        verified_kits: BTreeMap::new(),
         escrowed: BTreeSet::new(),
         formats: BTreeMap::new(),
         succession: None,
         policy: KekPolicy::default(),
-        wraps: Wraps { all: 9, moved: 0 },
+        wraps: WrapCounts { all: 9, moved: 0 },
         now: Time(0),
         exposures: Vec::new(),
     }
 }
 
 /// Builds the record of a restore from a cluster whose HSMs held the KEK epochs up to `latest`.
-fn succeeded(latest: u32, finished: bool) -> Succession {
+fn restored_from(latest: u32, finished: bool) -> Succession {
     let finished_at = finished.then_some(Time(2));
     Succession {
-        cause: model::Cause::Restored,
+        cause: model::SuccessionCause::Restored,
         from: ClusterId([9; 16]),
         term: 1,
         index: 1,
@@ -86,59 +86,65 @@ fn succeeded(latest: u32, finished: bool) -> Succession {
         reason: String::new(),
         node: ONE,
         latest_epoch: Epoch(latest),
-        rotation: model::Progress { finished_at, ..model::Progress::default() },
+        rotation: model::BulkRotationProgress {
+            finished_at,
+            ..model::BulkRotationProgress::default()
+        },
     }
 }
 
 const DAY: u64 = 24 * 3_600_000;
 
 /// Marks `node`'s HSM as lost while it held the KEK epochs up to `latest`.
-fn lost(facts: &mut Facts, node: u64, latest: u32, finished: bool) {
+fn lose_hsm(facts: &mut ObservedState, node: u64, latest: u32, finished: bool) {
     let finished_at = finished.then_some(Time(2));
     facts.exposures.push(Exposure {
         node: NodeId(node),
         name: String::new(),
         at: Time(1),
         epochs: (1..=latest).map(Epoch).collect(),
-        rotation: model::Progress { finished_at, ..model::Progress::default() },
+        rotation: model::BulkRotationProgress {
+            finished_at,
+            ..model::BulkRotationProgress::default()
+        },
     });
 }
 
-fn admit(facts: &mut Facts, node: u64) {
+fn admit(facts: &mut ObservedState, node: u64) {
     facts.statements.insert(NodeId(node), statement(node));
     facts.members.push(member(&statement(node), &[]));
 }
 
-fn draining(facts: &mut Facts, all: u64, damaged: u64) {
+fn draining(facts: &mut ObservedState, all: u64, damaged: u64) {
     facts.epochs.insert(0, epoch(1, EpochState::Draining, &[1, 2], &[1, 2]));
-    facts.held.insert(kek(1));
-    facts.under.insert(Epoch(1), Under { all, damaged });
+    facts.keks_in_slot.insert(kek(1));
+    facts.version_counts.insert(Epoch(1), VersionCounts { all, damaged });
 }
 
-type Story = (&'static str, fn(&mut Facts), &'static [Step]);
+type Case = (&'static str, fn(&mut ObservedState), &'static [ReconcileStep]);
 
 #[test]
-fn what_comes_next() {
-    use Step::*;
-    let stories: &[Story] = &[
+fn next_steps_for_each_state() {
+    use ReconcileStep::*;
+    let cases: &[Case] = &[
         ("at rest", |_| {}, &[]),
         (
             "a cluster was succeeded",
-            |facts| facts.succession = Some(succeeded(2, false)),
+            |facts| facts.succession = Some(restored_from(2, false)),
             &[MakeEpoch],
         ),
         (
             "a cluster was succeeded, the KEK is a new one",
-            |facts| facts.succession = Some(succeeded(1, false)),
-            &[RotateSucceeded],
+            |facts| facts.succession = Some(restored_from(1, false)),
+            &[RotateInherited],
         ),
         (
             "a cluster was succeeded, its blobs move first",
             |facts| {
                 draining(facts, 3, 0);
-                facts.succession = Some(succeeded(1, false));
+                facts.succession = Some(restored_from(1, false));
             },
-            &[Rewrap(Epoch(1)), RotateSucceeded],
+            &[Rewrap(Epoch(1)), RotateInherited],
         ),
         ("the KEK is 90 days old", |facts| facts.now = Time(90 * DAY), &[MakeEpoch]),
         ("the KEK is younger", |facts| facts.now = Time(90 * DAY - 1), &[]),
@@ -154,7 +160,7 @@ fn what_comes_next() {
             "the KEK is old, this node does not lead",
             |facts| {
                 facts.now = Time(90 * DAY);
-                facts.leads = false;
+                facts.is_leader = false;
             },
             &[],
         ),
@@ -173,7 +179,7 @@ fn what_comes_next() {
                 facts.now = Time(90 * DAY);
                 facts.cluster.latest_epoch = Epoch(3);
                 facts.epochs.push(epoch(3, EpochState::Distributing, &[1, 2, 3], &[1]));
-                facts.held.insert(kek(3));
+                facts.keks_in_slot.insert(kek(3));
             },
             &[],
         ),
@@ -199,7 +205,7 @@ fn what_comes_next() {
             "moving the blobs alone reached the cap",
             |facts| {
                 facts.policy.wraps_max = 100;
-                facts.wraps = Wraps { all: 199, moved: 100 };
+                facts.wraps = WrapCounts { all: 199, moved: 100 };
             },
             &[],
         ),
@@ -207,44 +213,44 @@ fn what_comes_next() {
             "the cap was reached by more than moving the blobs",
             |facts| {
                 facts.policy.wraps_max = 100;
-                facts.wraps = Wraps { all: 200, moved: 100 };
+                facts.wraps = WrapCounts { all: 200, moved: 100 };
             },
             &[MakeEpoch],
         ),
         (
             "a slot was lost, the active KEK is in it",
-            |facts| lost(facts, 3, 2, false),
+            |facts| lose_hsm(facts, 3, 2, false),
             &[MakeEpoch],
         ),
         (
             "a slot was lost, the KEK is a new one",
-            |facts| lost(facts, 3, 1, false),
+            |facts| lose_hsm(facts, 3, 1, false),
             &[RotateExposed(NodeId(3))],
         ),
         (
             "two slots were lost, one after another",
             |facts| {
-                lost(facts, 3, 1, true);
-                lost(facts, 4, 1, false);
+                lose_hsm(facts, 3, 1, true);
+                lose_hsm(facts, 4, 1, false);
             },
             &[RotateExposed(NodeId(4))],
         ),
         (
             "a slot was lost, the KEK is new and not here",
             |facts| {
-                lost(facts, 3, 1, false);
-                facts.held.clear();
+                lose_hsm(facts, 3, 1, false);
+                facts.keks_in_slot.clear();
             },
             &[Accept(Epoch(2))],
         ),
-        ("what was exposed is rotated", |facts| lost(facts, 3, 1, true), &[]),
-        ("every key was rotated", |facts| facts.succession = Some(succeeded(1, true)), &[]),
-        ("the node moved", |facts| facts.moved = true, &[Move]),
+        ("what was exposed is rotated", |facts| lose_hsm(facts, 3, 1, true), &[]),
+        ("every key was rotated", |facts| facts.succession = Some(restored_from(1, true)), &[]),
+        ("the node moved", |facts| facts.moved = true, &[ReportAddress]),
         (
             "a share waits for the slot",
             |facts| {
-                facts.held.clear();
-                facts.leads = false;
+                facts.keks_in_slot.clear();
+                facts.is_leader = false;
             },
             &[Accept(Epoch(2))],
         ),
@@ -259,7 +265,7 @@ fn what_comes_next() {
             "an epoch was made by somebody whom no operator signed for",
             |facts| {
                 facts.epochs[0].made_by = NodeId(9);
-                facts.held.clear();
+                facts.keks_in_slot.clear();
             },
             &[],
         ),
@@ -267,7 +273,7 @@ fn what_comes_next() {
             "an epoch is retired",
             |facts| {
                 facts.epochs.insert(0, epoch(1, EpochState::Retired, &[], &[1, 2]));
-                facts.held.insert(kek(1));
+                facts.keks_in_slot.insert(kek(1));
             },
             &[Destroy(Epoch(1))],
         ),
@@ -285,7 +291,7 @@ fn what_comes_next() {
             "an abandoned epoch that was taken in",
             |facts| {
                 facts.epochs.insert(0, epoch(1, EpochState::Abandoned, &[1, 2], &[]));
-                facts.held.insert(kek(1));
+                facts.keks_in_slot.insert(kek(1));
             },
             &[Destroy(Epoch(1))],
         ),
@@ -294,7 +300,7 @@ fn what_comes_next() {
             "a member was admitted, this node does not lead",
             |facts| {
                 admit(facts, 4);
-                facts.leads = false;
+                facts.is_leader = false;
             },
             &[],
         ),
@@ -388,20 +394,20 @@ fn what_comes_next() {
             |facts| {
                 draining(facts, 5, 0);
                 facts.epochs[0].shares.clear();
-                facts.held.remove(&kek(1));
+                facts.keks_in_slot.remove(&kek(1));
             },
             &[],
         ),
         ("nothing is under it any more", |facts| draining(facts, 0, 0), &[Retire(Epoch(1))]),
         (
             "a member was removed",
-            |facts| facts.members[2].standing = Standing::Removed,
-            &[Dismiss(NodeId(3)), MakeEpoch],
+            |facts| facts.members[2].standing = MembershipState::Removed,
+            &[RemoveFromRaft(NodeId(3)), MakeEpoch],
         ),
         (
             "a member was removed, and its share is of no use any more",
             |facts| {
-                facts.members[2].standing = Standing::Removed;
+                facts.members[2].standing = MembershipState::Removed;
                 facts.epochs[0].shares.remove(&NodeId(3));
                 facts.raft.voters = nodes(&[1, 2]);
             },
@@ -409,41 +415,41 @@ fn what_comes_next() {
         ),
         (
             "the leader itself was removed",
-            |facts| facts.members[0].standing = Standing::Removed,
+            |facts| facts.members[0].standing = MembershipState::Removed,
             &[HandOver, MakeEpoch],
         ),
         (
             "a cordoned member takes part",
-            |facts| facts.members[2].standing = Standing::Cordoned,
+            |facts| facts.members[2].standing = MembershipState::Cordoned,
             &[],
         ),
     ];
-    for (story, change, expected) in stories {
-        let mut facts = at_rest();
+    for (case, change, expected) in cases {
+        let mut facts = steady_state();
         change(&mut facts);
-        assert_eq!(next_steps(&facts), *expected, "{story}");
+        assert_eq!(next_steps(&facts), *expected, "{case}");
     }
 }
 
 #[test]
-fn an_epoch_is_wrapped_to_whom_operators_signed_for_and_who_is_here() {
-    let mut facts = at_rest();
-    facts.members[1].standing = Standing::Removed;
+fn kek_is_wrapped_only_to_current_verified_members() {
+    let mut facts = steady_state();
+    facts.members[1].standing = MembershipState::Removed;
     facts.statements.remove(&NodeId(3));
     let to: Vec<_> = facts.recipients().into_iter().map(|(node, _)| node.0).collect();
     assert_eq!(to, [1]);
 }
 
 #[test]
-fn a_node_is_able_with_every_kek_that_blobs_are_under() {
-    let mut facts = at_rest();
-    assert!(facts.able());
+fn leader_needs_every_kek_that_still_wraps_keys() {
+    let mut facts = steady_state();
+    assert!(facts.holds_required_keks());
     draining(&mut facts, 3, 0);
-    assert!(facts.able());
-    facts.held.remove(&kek(1));
-    assert!(!facts.able(), "blobs are still under the outgoing epoch");
-    facts.under.insert(Epoch(1), Under { all: 0, damaged: 0 });
-    assert!(facts.able());
-    facts.held.remove(&kek(2));
-    assert!(!facts.able());
+    assert!(facts.holds_required_keks());
+    facts.keks_in_slot.remove(&kek(1));
+    assert!(!facts.holds_required_keks(), "blobs are still under the outgoing epoch");
+    facts.version_counts.insert(Epoch(1), VersionCounts { all: 0, damaged: 0 });
+    assert!(facts.holds_required_keks());
+    facts.keks_in_slot.remove(&kek(2));
+    assert!(!facts.holds_required_keks());
 }

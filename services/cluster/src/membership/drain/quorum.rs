@@ -4,66 +4,70 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model_types::{MemberRole, NodeId};
 
-use super::tracker::Book;
-use crate::protocol::{Intent, Leave, Phase, Waits};
-use crate::status::poller::{NodeView, Survey};
+use super::tracker::DrainTracker;
+use crate::protocol::{DrainBlockers, DrainPhase, DrainStatus, Phase};
+use crate::status::poller::{MemberSurvey, NodeView};
 
 /// Member status, as seen by the node that grants a drain.
-pub(crate) struct Seats {
+pub(crate) struct VoterStatuses {
     /// One set of voters, or the two halves of a joint configuration.
-    pub(crate) halves: Vec<Vec<Seat>>,
+    pub(crate) halves: Vec<Vec<VoterStatus>>,
     /// Learners that are waiting to be promoted to voters.
-    pub(crate) coming: Vec<NodeId>,
+    pub(crate) pending_voters: Vec<NodeId>,
     /// Reachable members whose release does not support the drain RPCs.
-    pub(crate) older: BTreeSet<NodeId>,
+    pub(crate) legacy_members: BTreeSet<NodeId>,
     pub(crate) runs: BTreeMap<NodeId, u64>,
     names: BTreeMap<NodeId, String>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Seat {
+pub(crate) struct VoterStatus {
     pub(crate) node: NodeId,
     /// Whether the voter is healthy and caught up, and so counts towards the quorum.
     fit: bool,
     /// Whether the voter has responded recently.
     alive: bool,
-    pub(crate) intent: Intent,
+    pub(crate) intent: DrainPhase,
 }
 
 #[derive(Debug, PartialEq)]
-pub(crate) enum Verdict {
+pub(crate) enum DrainDecision {
     /// Every live voter is draining, so the whole cluster is stopping and there is no reason to
     /// wait.
-    AllEnd,
-    Spared,
-    Waits(Vec<(NodeId, Missing)>),
+    AllStopping,
+    Allowed,
+    Blocked(Vec<(NodeId, BlockReason)>),
 }
 
 /// Why a node does not count towards the quorum during a drain.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub(crate) enum Missing {
+pub(crate) enum BlockReason {
     Unfit,
-    LetGo,
+    Stopping,
     NoVoterYet,
 }
 
-impl Seats {
-    pub(crate) fn of(survey: &Survey, said: &BTreeMap<NodeId, Leave>, book: &Book) -> Self {
+impl VoterStatuses {
+    pub(crate) fn from_survey(
+        survey: &MemberSurvey,
+        reported: &BTreeMap<NodeId, DrainStatus>,
+        tracker: &DrainTracker,
+    ) -> Self {
         let seat = |node: NodeId| {
             let view = survey.nodes.iter().find(|view| view.node == node);
             let phase = view.and_then(|view| view.status.as_ref()).map(|status| status.phase);
             let takes_part = matches!(phase, Some(Phase::Serving | Phase::Draining));
-            let intent = match said.get(&node) {
-                _ if book.was_let_go(node) => Intent::Goes,
-                Some(said) => said.intent,
+            let intent = match reported.get(&node) {
+                _ if tracker.is_granted(node) => DrainPhase::Stopping,
+                Some(reported) => reported.intent,
                 // Older releases report `Draining` only when they are already shutting down.
-                None if phase == Some(Phase::Draining) => Intent::Goes,
-                None => Intent::Stays,
+                None if phase == Some(Phase::Draining) => DrainPhase::Stopping,
+                None => DrainPhase::Idle,
             };
-            Seat {
+            VoterStatus {
                 node,
-                fit: takes_part && view.is_some_and(NodeView::counts),
-                alive: phase.is_some() || !book.is_gone(node),
+                fit: takes_part && view.is_some_and(NodeView::is_dependable),
+                alive: phase.is_some() || !tracker.is_down(node),
                 intent,
             }
         };
@@ -71,69 +75,78 @@ impl Seats {
         let halves = halves.map(|half| half.iter().map(|voter| seat(voter.node)).collect());
         let halves = halves.collect();
         let answering = || survey.nodes.iter().filter(|view| view.status.is_some());
-        let coming = |view: &&NodeView| view.role == MemberRole::Voter && !view.votes;
-        let older = |view: &&NodeView| !said.contains_key(&view.node);
+        let pending_voters = |view: &&NodeView| view.role == MemberRole::Voter && !view.votes;
+        let older = |view: &&NodeView| !reported.contains_key(&view.node);
         Self {
             halves,
-            coming: answering().filter(coming).map(|view| view.node).collect(),
-            older: answering().filter(older).map(|view| view.node).collect(),
-            runs: said.iter().map(|(node, said)| (*node, said.run)).collect(),
+            pending_voters: answering().filter(pending_voters).map(|view| view.node).collect(),
+            legacy_members: answering().filter(older).map(|view| view.node).collect(),
+            runs: reported.iter().map(|(node, reported)| (*node, reported.run)).collect(),
             names: survey.nodes.iter().map(|view| (view.node, view.name.clone())).collect(),
         }
     }
 
     /// Returns a reason to wait if another voter was allowed to stop and has not yet restarted or
     /// been removed.
-    pub(crate) fn wait_for_released(&self, node: NodeId) -> Option<Waits> {
+    pub(crate) fn wait_for_released(&self, node: NodeId) -> Option<DrainBlockers> {
         let mut seats = self.halves.iter().flatten();
-        let released = seats.find(|seat| seat.node != node && seat.intent == Intent::Goes)?;
-        Some(self.in_words(vec![(released.node, Missing::LetGo)]))
+        let released =
+            seats.find(|seat| seat.node != node && seat.intent == DrainPhase::Stopping)?;
+        Some(self.describe(vec![(released.node, BlockReason::Stopping)]))
     }
 
-    pub(crate) fn in_words(&self, missing: Vec<(NodeId, Missing)>) -> Waits {
+    pub(crate) fn describe(&self, missing: Vec<(NodeId, BlockReason)>) -> DrainBlockers {
         let words = missing.iter().map(|(node, why)| {
             let name = self.names.get(node).map_or("a node that was removed", String::as_str);
             match why {
-                Missing::Unfit => format!(
+                BlockReason::Unfit => format!(
                     "{name} does not serve (delete the pod of {name}: it comes back with the new \
                      revision)"
                 ),
-                Missing::LetGo => format!("{name} was allowed to stop and has not come back yet"),
-                Missing::NoVoterYet => format!("{name} does not vote yet"),
+                BlockReason::Stopping => {
+                    format!("{name} was allowed to stop and has not come back yet")
+                }
+                BlockReason::NoVoterYet => format!("{name} does not vote yet"),
             }
         });
         let why = Some(words.collect::<Vec<_>>().join("; "));
-        Waits { nodes: missing.into_iter().map(|(node, _)| node).collect(), why }
+        DrainBlockers { nodes: missing.into_iter().map(|(node, _)| node).collect(), why }
     }
 }
 
 /// Decides whether a voter may stop: the remaining healthy voters must form a quorum in every voter
 /// set. The drain is also allowed if waiting cannot help, as in a healthy two-node cluster.
-pub(crate) fn spare(halves: &[Vec<Seat>], coming: &[NodeId], asks: NodeId) -> Verdict {
-    let ends = |seat: &Seat| seat.node == asks || seat.intent != Intent::Stays;
+pub(crate) fn decide_drain(
+    halves: &[Vec<VoterStatus>],
+    pending_voters: &[NodeId],
+    requester: NodeId,
+) -> DrainDecision {
+    let ends = |seat: &VoterStatus| seat.node == requester || seat.intent != DrainPhase::Idle;
     if halves.iter().flatten().filter(|seat| seat.alive).all(ends) {
-        return Verdict::AllEnd;
+        return DrainDecision::AllStopping;
     }
-    let missing = |seat: &Seat| match seat.intent {
-        Intent::Goes => Some((seat.node, Missing::LetGo)),
-        Intent::Stays | Intent::Told if !seat.fit => Some((seat.node, Missing::Unfit)),
-        Intent::Stays | Intent::Told => None,
+    let missing = |seat: &VoterStatus| match seat.intent {
+        DrainPhase::Stopping => Some((seat.node, BlockReason::Stopping)),
+        DrainPhase::Idle | DrainPhase::Requested if !seat.fit => {
+            Some((seat.node, BlockReason::Unfit))
+        }
+        DrainPhase::Idle | DrainPhase::Requested => None,
     };
-    let others = |half: &Vec<Seat>| -> Vec<Seat> {
-        half.iter().filter(|seat| seat.node != asks).copied().collect()
+    let others = |half: &Vec<VoterStatus>| -> Vec<VoterStatus> {
+        half.iter().filter(|seat| seat.node != requester).copied().collect()
     };
-    let is_short = |half: &&Vec<Seat>| {
+    let is_short = |half: &&Vec<VoterStatus>| {
         others(half).iter().filter(|seat| missing(seat).is_none()).count() <= half.len() / 2
     };
     let mut short = halves.iter().filter(is_short).peekable();
     if short.peek().is_none() {
-        return Verdict::Spared;
+        return DrainDecision::Allowed;
     }
     let mut waits: Vec<_> = short.flat_map(others).filter_map(|seat| missing(&seat)).collect();
-    waits.extend(coming.iter().map(|node| (*node, Missing::NoVoterYet)));
+    waits.extend(pending_voters.iter().map(|node| (*node, BlockReason::NoVoterYet)));
     waits.sort_unstable_by_key(|(node, _)| *node);
     waits.dedup_by_key(|(node, _)| *node);
-    if waits.is_empty() { Verdict::Spared } else { Verdict::Waits(waits) }
+    if waits.is_empty() { DrainDecision::Allowed } else { DrainDecision::Blocked(waits) }
 }
 
 #[cfg(test)]
@@ -142,55 +155,62 @@ mod tests {
 
     /// Parses one voter per word: `+` is healthy, `-` unhealthy and `x` unreachable. The suffix `t`
     /// means drain requested, and `g` drain granted.
-    fn half(text: &str) -> Vec<Seat> {
-        let seat = |(word, node): (&str, u64)| Seat {
+    fn half(text: &str) -> Vec<VoterStatus> {
+        let seat = |(word, node): (&str, u64)| VoterStatus {
             node: NodeId(node),
             fit: word.starts_with('+'),
             alive: !word.starts_with('x'),
             intent: match &word[1..] {
-                "t" => Intent::Told,
-                "g" => Intent::Goes,
-                _ => Intent::Stays,
+                "t" => DrainPhase::Requested,
+                "g" => DrainPhase::Stopping,
+                _ => DrainPhase::Idle,
             },
         };
         text.split_whitespace().zip(1..).map(seat).collect()
     }
 
-    fn waits(nodes: &[(u64, Missing)]) -> Verdict {
-        Verdict::Waits(nodes.iter().map(|(node, why)| (NodeId(*node), *why)).collect())
+    fn waits(nodes: &[(u64, BlockReason)]) -> DrainDecision {
+        DrainDecision::Blocked(nodes.iter().map(|(node, why)| (NodeId(*node), *why)).collect())
     }
 
     #[test]
-    fn who_may_go() {
-        use Missing::{LetGo, NoVoterYet, Unfit};
-        for (story, voters, asks, expected) in [
-            ("all are there", "+ + +t", 3, Verdict::Spared),
+    fn drain_is_allowed_only_if_a_quorum_remains() {
+        use BlockReason::{NoVoterYet, Stopping, Unfit};
+        for (case, voters, requester, expected) in [
+            ("all are there", "+ + +t", 3, DrainDecision::Allowed),
             ("one is down", "x + +t", 3, waits(&[(1, Unfit)])),
             ("one has no slot", "- + +t", 3, waits(&[(1, Unfit)])),
-            ("one was let go", "+ +g +t", 3, waits(&[(2, LetGo)])),
-            ("it went", "+ xg +t", 3, waits(&[(2, LetGo)])),
-            ("one is told too, and waits", "+ +t +t", 3, Verdict::Spared),
-            ("it was let go before", "+ + +g", 3, Verdict::Spared),
-            ("all are told", "+t +t +t", 3, Verdict::AllEnd),
-            ("all are told, and one went", "+t xg +t", 3, Verdict::AllEnd),
-            ("all that live are told", "x +t +t", 3, Verdict::AllEnd),
-            ("one that was let go still answers", "x +g +t", 3, Verdict::AllEnd),
-            ("it is alone", "+t", 1, Verdict::AllEnd),
-            ("of two one is never spared", "+ +t", 2, Verdict::Spared),
-            ("one was let go, and answers still", "+g + +t", 3, waits(&[(1, LetGo)])),
+            ("one was let go", "+ +g +t", 3, waits(&[(2, Stopping)])),
+            ("it went", "+ xg +t", 3, waits(&[(2, Stopping)])),
+            ("one is told too, and waits", "+ +t +t", 3, DrainDecision::Allowed),
+            ("it was let go before", "+ + +g", 3, DrainDecision::Allowed),
+            ("all are told", "+t +t +t", 3, DrainDecision::AllStopping),
+            ("all are told, and one went", "+t xg +t", 3, DrainDecision::AllStopping),
+            ("all that live are told", "x +t +t", 3, DrainDecision::AllStopping),
+            ("one that was let go still answers", "x +g +t", 3, DrainDecision::AllStopping),
+            ("it is alone", "+t", 1, DrainDecision::AllStopping),
+            ("of two one is never spared", "+ +t", 2, DrainDecision::Allowed),
+            ("one was let go, and answers still", "+g + +t", 3, waits(&[(1, Stopping)])),
             ("of two, the other is down", "- +t", 2, waits(&[(1, Unfit)])),
-            ("five can spare two", "+ + +g + +t", 5, Verdict::Spared),
-            ("and no third", "+ x +g + +t", 5, waits(&[(2, Unfit), (3, LetGo)])),
-            ("the one that asks is the sick one", "+ + -t", 3, Verdict::Spared),
+            ("five can spare two", "+ + +g + +t", 5, DrainDecision::Allowed),
+            ("and no third", "+ x +g + +t", 5, waits(&[(2, Unfit), (3, Stopping)])),
+            ("the one that asks is the sick one", "+ + -t", 3, DrainDecision::Allowed),
             ("and another is down", "x + -t", 3, waits(&[(1, Unfit)])),
         ] {
-            assert_eq!(spare(&[half(voters)], &[], NodeId(asks)), expected, "{story}: {voters}");
+            assert_eq!(
+                decide_drain(&[half(voters)], &[], NodeId(requester)),
+                expected,
+                "{case}: {voters}"
+            );
         }
         let two = [half("+ +t")];
-        assert_eq!(spare(&two, &[NodeId(3)], NodeId(2)), waits(&[(3, NoVoterYet)]));
-        assert_eq!(spare(&[half("+ + +t")], &[NodeId(4)], NodeId(3)), Verdict::Spared);
+        assert_eq!(decide_drain(&two, &[NodeId(3)], NodeId(2)), waits(&[(3, NoVoterYet)]));
+        assert_eq!(
+            decide_drain(&[half("+ + +t")], &[NodeId(4)], NodeId(3)),
+            DrainDecision::Allowed
+        );
         let joint = [half("+ + +t"), half("+ + +t x x")];
         let expected = waits(&[(4, Unfit), (5, Unfit)]);
-        assert_eq!(spare(&joint, &[], NodeId(3)), expected, "every half needs its quorum");
+        assert_eq!(decide_drain(&joint, &[], NodeId(3)), expected, "every half needs its quorum");
     }
 }

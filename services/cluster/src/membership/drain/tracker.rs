@@ -7,59 +7,60 @@ use std::time::Duration;
 use model_types::NodeId;
 use tokio::time::Instant;
 
-use crate::protocol::{Intent, Leave};
+use crate::protocol::{DrainPhase, DrainStatus};
 use crate::status::poller::NodeView;
 
 /// A member that has been unreachable for this long is considered down, not just slow.
-const SILENT: Duration = Duration::from_secs(10);
+const DOWN_THRESHOLD: Duration = Duration::from_secs(10);
 /// How long to remember the drain grant of an unreachable member. By then it should have restarted
 /// or been removed; otherwise an operator must step in.
-const BACK: Duration = Duration::from_mins(3);
+const RESTART_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// Tracks which members have permission to stop and which are unreachable.
 #[derive(Debug, Default)]
-pub(crate) struct Book {
+pub(crate) struct DrainTracker {
     /// The members with permission to stop, which they may not have received yet, and the run ID of
     /// the process that asked.
-    let_go: BTreeMap<NodeId, u64>,
+    grant: BTreeMap<NodeId, u64>,
     /// The unreachable members, with the times of the first and the latest failed poll.
-    silent: BTreeMap<NodeId, (Instant, Instant)>,
+    unreachable: BTreeMap<NodeId, (Instant, Instant)>,
 }
 
-impl Book {
+impl DrainTracker {
     /// Grants permission to stop to the member's process with the ID `run`.
-    pub(crate) fn let_go(&mut self, node: NodeId, run: u64) {
-        self.let_go.insert(node, run);
+    pub(crate) fn grant(&mut self, node: NodeId, run: u64) {
+        self.grant.insert(node, run);
     }
 
-    pub(crate) fn was_let_go(&self, node: NodeId) -> bool {
-        self.let_go.contains_key(&node)
+    pub(crate) fn is_granted(&self, node: NodeId) -> bool {
+        self.grant.contains_key(&node)
     }
 
-    pub(crate) fn hear(&mut self, nodes: &[NodeView], said: &BTreeMap<NodeId, Leave>) {
+    pub(crate) fn update(&mut self, nodes: &[NodeView], reported: &BTreeMap<NodeId, DrainStatus>) {
         let now = Instant::now();
         let silent = nodes.iter().filter(|view| view.status.is_none());
-        let since = |node: NodeId| match self.silent.get(&node) {
+        let since = |node: NodeId| match self.unreachable.get(&node) {
             // Keep the outage's start time only if the last poll was recent. After a long gap, the
             // member may have been up in between.
-            Some((since, seen)) if now - *seen < SILENT => *since,
+            Some((since, seen)) if now - *seen < DOWN_THRESHOLD => *since,
             Some(_) | None => now,
         };
-        self.silent = silent.map(|view| (view.node, (since(view.node), now))).collect();
+        self.unreachable = silent.map(|view| (view.node, (since(view.node), now))).collect();
         // Also record drains granted by an earlier leader, because those members cannot report them
         // once they have stopped.
-        let released = said.iter().filter(|(_, said)| said.intent == Intent::Goes);
-        self.let_go.extend(released.map(|(node, said)| (*node, said.run)));
-        let silent = &self.silent;
-        self.let_go.retain(|node, run| match said.get(node) {
+        let released =
+            reported.iter().filter(|(_, reported)| reported.intent == DrainPhase::Stopping);
+        self.grant.extend(released.map(|(node, reported)| (*node, reported.run)));
+        let silent = &self.unreachable;
+        self.grant.retain(|node, run| match reported.get(node) {
             // Drop the drain grant if the member has restarted (a new run ID) or is no longer
             // draining.
-            Some(said) => said.run == *run && said.intent != Intent::Stays,
-            None => silent.get(node).is_some_and(|(since, seen)| *seen - *since < BACK),
+            Some(reported) => reported.run == *run && reported.intent != DrainPhase::Idle,
+            None => silent.get(node).is_some_and(|(since, seen)| *seen - *since < RESTART_TIMEOUT),
         });
     }
 
-    pub(crate) fn is_gone(&self, node: NodeId) -> bool {
-        self.silent.get(&node).is_some_and(|(since, seen)| *seen - *since >= SILENT)
+    pub(crate) fn is_down(&self, node: NodeId) -> bool {
+        self.unreachable.get(&node).is_some_and(|(since, seen)| *seen - *since >= DOWN_THRESHOLD)
     }
 }

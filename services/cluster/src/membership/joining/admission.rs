@@ -8,45 +8,47 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    AdmitGranted, Application, ApplyToJoin, ENROLMENT_FORMAT, Join, JoinStatus, KekEpoch, Member,
-    Reject, RequestJoin, Standing, view,
+    AdmitGranted, ApplyToJoin, ENROLMENT_FORMAT, Join, JoinApplication, JoinStatus, KekEpoch,
+    Member, MembershipState, Reject, RequestJoin, view,
 };
 use model_types::{NodeId, NodeName};
 use pipeline::{Error, SystemChange};
 use tokio::time::Instant;
-use trust::{AdmissionGrant, Signature, Statement, Voucher};
+use trust::{AdmissionGrant, MemberStatement, Signature, Voucher};
 
-use super::challenge::{Asker, Challenges};
-use super::parsed_token::Ticket;
-use super::replacement::Places;
-use crate::auto_bootstrap::Unattended;
+use super::challenge::{JoinerIdentity, UnwrapChallenges};
+use super::parsed_token::ParsedJoinToken;
+use super::replacement::ReplacementChecker;
+use crate::auto_bootstrap::AutoAdmission;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
-use crate::protocol::{Admission, Apply, Ask, JoinAnswer, JoinRequest, Proof, Vouched};
+use crate::protocol::{
+    Admission, Apply, Ask, ChallengeResponse, GrantSignature, JoinRequest, JoinResponse,
+};
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
-pub(crate) struct Admissions {
+pub(crate) struct AdmissionHandler {
     pub(crate) handles: Handles,
     pub(crate) roster: Arc<Roster>,
-    pub(crate) unattended: Unattended,
-    pub(crate) challenges: Challenges,
-    pub(crate) places: Places,
+    pub(crate) auto_admission: AutoAdmission,
+    pub(crate) challenges: UnwrapChallenges,
+    pub(crate) replacements: ReplacementChecker,
 }
 
-enum Asked {
+enum AdmissionRequest {
     /// The join request used before state format 3, which has no HSM challenge.
-    Plainly(Ask),
+    Legacy(Ask),
     New(Apply),
-    Proved(Proof),
-    Vouched(Vouched),
+    Proved(ChallengeResponse),
+    Vouched(GrantSignature),
 }
 
-impl Asked {
-    fn ask(&self) -> &Ask {
+impl AdmissionRequest {
+    fn details(&self) -> &Ask {
         match self {
-            Self::Plainly(ask) => ask,
+            Self::Legacy(details) => details,
             Self::New(apply) => &apply.ask,
             Self::Proved(proof) => &proof.apply.ask,
             Self::Vouched(vouched) => &vouched.apply.ask,
@@ -55,7 +57,7 @@ impl Asked {
 
     fn replaces(&self) -> bool {
         match self {
-            Self::Plainly(_) => false,
+            Self::Legacy(_) => false,
             Self::New(apply) => apply.replace,
             Self::Proved(proof) => proof.apply.replace,
             Self::Vouched(vouched) => vouched.apply.replace,
@@ -64,45 +66,45 @@ impl Asked {
 }
 
 /// The parts of the replicated state that are relevant to a join request.
-struct Known {
+struct AdmissionState {
     format: u16,
     /// The most recent join request with the same node keys and join token.
     join: Option<Join>,
     /// Whether the join token exists and its secret matches.
-    allowed: bool,
+    is_token_authentic: bool,
     /// Whether the join token is authentic, unexpired, not used up, and valid for this name and
     /// zone.
-    usable: bool,
+    is_token_usable: bool,
     /// The existing member with the same name as the joining node.
-    namesake: Option<Member>,
+    same_name_member: Option<Member>,
     grant: Option<AdmissionGrant>,
 }
 
-impl Admissions {
-    pub(crate) async fn answer(&self, spki: &[u8], request: JoinRequest) -> JoinAnswer {
-        let asked = match request {
-            JoinRequest::Ask(ask) => Asked::Plainly(*ask),
-            JoinRequest::Apply(apply) => Asked::New(*apply),
-            JoinRequest::Prove(proof) => Asked::Proved(*proof),
-            JoinRequest::Vouch(vouched) => Asked::Vouched(*vouched),
-            JoinRequest::Who
+impl AdmissionHandler {
+    pub(crate) async fn handle(&self, spki: &[u8], request: JoinRequest) -> JoinResponse {
+        let attempt = match request {
+            JoinRequest::Ask(details) => AdmissionRequest::Legacy(*details),
+            JoinRequest::Apply(apply) => AdmissionRequest::New(*apply),
+            JoinRequest::Prove(proof) => AdmissionRequest::Proved(*proof),
+            JoinRequest::Vouch(vouched) => AdmissionRequest::Vouched(*vouched),
+            JoinRequest::Identify
             | JoinRequest::Introduce(_)
             | JoinRequest::Format
             | JoinRequest::Operators
-            | JoinRequest::Follow(_)
+            | JoinRequest::OperatorChanges(_)
             | JoinRequest::Greet(_)
             | JoinRequest::Delegate(_)
             | JoinRequest::Process => {
-                return JoinAnswer::Refused("only join requests can be relayed".into());
+                return JoinResponse::Refused("only join requests can be relayed".into());
             }
         };
         // The TLS handshake proved possession of `spki` only, so reject a request for any other
         // identity key.
-        if asked.ask().identity != spki {
+        if attempt.details().identity != spki {
             let why = "the identity key must match the key of the connection";
-            return JoinAnswer::Refused(why.into());
+            return JoinResponse::Refused(why.into());
         }
-        match self.consider(&asked).await {
+        match self.process(&attempt).await {
             Ok(answer) => answer,
             Err(
                 error @ (Error::Forbidden
@@ -111,134 +113,139 @@ impl Admissions {
                 | Error::WrongState(_)
                 | Error::Cryptographic
                 | Error::NotFound(_)),
-            ) => JoinAnswer::Refused(if error == Error::Forbidden {
+            ) => JoinResponse::Refused(if error == Error::Forbidden {
                 Reject::JoinRefused.to_string()
             } else {
                 error.to_string()
             }),
-            Err(error) => JoinAnswer::Unavailable(error.to_string()),
+            Err(error) => JoinResponse::Unavailable(error.to_string()),
         }
     }
 
-    async fn consider(&self, asked: &Asked) -> Result<JoinAnswer, Error> {
-        let ask = asked.ask();
-        let ticket = Ticket::parse(&ask.token).ok_or(Error::Forbidden)?;
-        let digest = crypto::sha256(ask.token.as_bytes());
-        let until = Instant::now() + PATIENCE;
+    async fn process(&self, attempt: &AdmissionRequest) -> Result<JoinResponse, Error> {
+        let details = attempt.details();
+        let ticket = ParsedJoinToken::parse(&details.token).ok_or(Error::Forbidden)?;
+        let digest = crypto::sha256(details.token.as_bytes());
+        let until = Instant::now() + COMMIT_TIMEOUT;
         self.handles.replica.barrier(until).await?;
-        let known = self.known(&ticket, &digest, ask)?;
+        let state = self.load_state(&ticket, &digest, details)?;
         // With the auto-bootstrap token, the node must be reachable at the address configured for
         // its name.
-        let unattended = ticket.id == self.unattended.token();
-        if unattended && known.allowed {
-            self.unattended.expects(&ask.name, &ask.identity).await?;
+        let auto_admission = ticket.id == self.auto_admission.token();
+        if auto_admission && state.is_token_authentic {
+            self.auto_admission.verify_expected_member(&details.name, &details.identity).await?;
         }
         let mut lost = None;
-        if let Some(join) = &known.join {
+        if let Some(join) = &state.join {
             match join.status {
                 JoinStatus::AwaitingApproval => {
-                    return self.awaiting(&known, join.clone(), asked, until).await;
+                    return self.handle_pending(&state, join.clone(), attempt, until).await;
                 }
                 JoinStatus::Approved if self.has_run(join.node)? => lost = Some(join.node),
                 JoinStatus::Approved => return self.admission(join.node),
             }
         }
         // A caller without a valid join token must not cause any write to the Raft log.
-        if !known.allowed {
+        if !state.is_token_authentic {
             return Err(Error::Forbidden);
         }
-        check_name("name", &ask.name)?;
-        if let Some(zone) = &ask.zone {
+        check_name("name", &details.name)?;
+        if let Some(zone) = &details.zone {
             check_name("zone", zone)?;
         }
-        if known.format < ENROLMENT_FORMAT {
-            return self.ask_plainly(&ticket, digest, ask, lost, until).await;
+        if state.format < ENROLMENT_FORMAT {
+            return self.handle_legacy(&ticket, digest, details, lost, until).await;
         }
-        if !known.usable {
+        if !state.is_token_usable {
             return Err(Error::Forbidden);
         }
-        let replaces = Self::place(&known, asked, lost)?;
+        let replaces = Self::member_to_replace(&state, attempt, lost)?;
         if let Some(replaced) = replaces {
-            self.places.may_go(replaced).await?;
+            self.replacements.check_replaceable(replaced).await?;
         }
-        let asker = Asker {
+        let joiner = JoinerIdentity {
             lineage: self.handles.local.lineage(),
-            name: &ask.name,
-            enrolment: &ask.enrolment,
-            identity: &ask.identity,
+            name: &details.name,
+            enrolment: &details.enrolment,
+            identity: &details.identity,
         };
-        let Asked::Proved(Proof { challenge, sealed, .. }) = asked else {
-            if matches!(asked, Asked::Plainly(_)) {
+        let AdmissionRequest::Proved(ChallengeResponse { challenge, sealed, .. }) = attempt else {
+            if matches!(attempt, AdmissionRequest::Legacy(_)) {
                 let why =
                     "the node must answer the HSM challenge that format 3 requires: upgrade it";
                 return Err(Error::Invalid(why.into()));
             }
-            return Ok(JoinAnswer::Challenge(Box::new(self.challenges.make(&asker).await?)));
+            return Ok(JoinResponse::Challenge(Box::new(self.challenges.make(&joiner).await?)));
         };
-        if !self.challenges.is_answered(*challenge, &asker, sealed.clone()).await? {
-            tracing::warn!(name = %ask.name, "a joiner's slot did not answer the challenge");
+        if !self.challenges.verify(*challenge, &joiner, sealed.clone()).await? {
+            tracing::warn!(name = %details.name, "a joiner's slot did not answer the challenge");
             let why = "its slot does not unwrap what is wrapped to its enrolment key: the challenge \
                        was not answered";
             return Err(Error::Invalid(why.into()));
         }
-        let change = ApplyToJoin(Application {
+        let change = ApplyToJoin(JoinApplication {
             token: ticket.id,
             digest,
-            name: ask.name.clone(),
-            enrolment: ask.enrolment.clone(),
-            identity: ask.identity.clone(),
-            api_address: ask.api_address.clone(),
-            peer_address: ask.peer_address.clone(),
-            zone: ask.zone.clone(),
+            name: details.name.clone(),
+            enrolment: details.enrolment.clone(),
+            identity: details.identity.clone(),
+            api_address: details.api_address.clone(),
+            peer_address: details.peer_address.clone(),
+            zone: details.zone.clone(),
             replaces,
             proved_to: self.handles.local.node_id(),
         });
-        self.asked(change, known.grant, until).await
+        self.record_request(change, state.grant, until).await
     }
 
-    fn known(&self, ticket: &Ticket, digest: &[u8; 32], ask: &Ask) -> Result<Known, Error> {
+    fn load_state(
+        &self,
+        ticket: &ParsedJoinToken,
+        digest: &[u8; 32],
+        details: &Ask,
+    ) -> Result<AdmissionState, Error> {
         self.handles.local.read(|view| {
             let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
             let removed: Vec<NodeId> = view::members(view)?
                 .into_iter()
-                .filter(|member| member.standing == Standing::Removed)
+                .filter(|member| member.standing == MembershipState::Removed)
                 .map(|member| member.node)
                 .collect();
             // One token may admit the same slot again, after its member was removed.
             let is_of = |join: &Join| {
                 join.token == ticket.id
                     && !removed.contains(&join.node)
-                    && join.statement.identity == ask.identity
-                    && join.statement.enrolment == ask.enrolment
+                    && join.statement.identity == details.identity
+                    && join.statement.enrolment == details.enrolment
             };
             let token = view::join_token(view, ticket.id)?
                 .filter(|token| crypto::digest::equal(&token.digest, digest));
             let now = view::now(view)?;
             let members = view::present_members(view)?;
-            Ok(Known {
+            Ok(AdmissionState {
                 format: cluster.format,
                 join: view::joins(view)?.into_iter().rfind(is_of),
-                usable: token
-                    .as_ref()
-                    .is_some_and(|token| token.lets_ask(&ask.name, ask.zone.as_deref(), now)),
-                allowed: token.is_some(),
-                namesake: members.into_iter().find(|member| member.name == ask.name),
+                is_token_usable: token.as_ref().is_some_and(|token| {
+                    token.allows_request(&details.name, details.zone.as_deref(), now)
+                }),
+                is_token_authentic: token.is_some(),
+                same_name_member: members.into_iter().find(|member| member.name == details.name),
                 grant: view::grant(view, ticket.id)?,
             })
         })
     }
 
     /// Handles a join request as releases before state format 3 did, without an HSM challenge.
-    async fn ask_plainly(
+    async fn handle_legacy(
         &self,
-        ticket: &Ticket,
+        ticket: &ParsedJoinToken,
         digest: [u8; 32],
-        ask: &Ask,
+        details: &Ask,
         lost: Option<NodeId>,
         until: Instant,
-    ) -> Result<JoinAnswer, Error> {
+    ) -> Result<JoinResponse, Error> {
         if let Some(node) = lost {
-            return Ok(JoinAnswer::Refused(format!(
+            return Ok(JoinResponse::Refused(format!(
                 "node {node} ran before and lost its data directory: remove it, and join anew \
                  with another join token"
             )));
@@ -246,69 +253,75 @@ impl Admissions {
         let change = RequestJoin {
             token: ticket.id,
             digest,
-            name: ask.name.clone(),
-            enrolment: ask.enrolment.clone(),
-            identity: ask.identity.clone(),
-            api_address: ask.api_address.clone(),
-            peer_address: ask.peer_address.clone(),
-            zone: ask.zone.clone(),
+            name: details.name.clone(),
+            enrolment: details.enrolment.clone(),
+            identity: details.identity.clone(),
+            api_address: details.api_address.clone(),
+            peer_address: details.peer_address.clone(),
+            zone: details.zone.clone(),
         };
-        self.asked(change, None, until).await
+        self.record_request(change, None, until).await
     }
 
     /// Commits the join request and returns its resulting status.
-    async fn asked<C>(
+    async fn record_request<C>(
         &self,
         change: C,
         grant: Option<AdmissionGrant>,
         until: Instant,
-    ) -> Result<JoinAnswer, Error>
+    ) -> Result<JoinResponse, Error>
     where
         C: SystemChange<Receipt = Join>,
     {
         let join = self.handles.system.commit(change, until).await?;
         match join.status {
-            JoinStatus::AwaitingApproval => Ok(awaits(join, grant)),
+            JoinStatus::AwaitingApproval => Ok(pending_response(join, grant)),
             JoinStatus::Approved => self.admission(join.node),
         }
     }
 
     /// Returns the member that the joining node replaces, if any.
-    fn place(known: &Known, asked: &Asked, lost: Option<NodeId>) -> Result<Option<NodeId>, Error> {
+    fn member_to_replace(
+        state: &AdmissionState,
+        attempt: &AdmissionRequest,
+        lost: Option<NodeId>,
+    ) -> Result<Option<NodeId>, Error> {
         if lost.is_some() {
             return Ok(lost);
         }
-        let Some(namesake) = &known.namesake else { return Ok(None) };
-        let statement: Option<Statement> = trust::decode(&namesake.statement).ok();
-        let ask = asked.ask();
+        let Some(namesake) = &state.same_name_member else { return Ok(None) };
+        let statement: Option<MemberStatement> = trust::decode(&namesake.statement).ok();
+        let details = attempt.details();
         // The identity key in the request can be trusted, because the TLS handshake proved it.
-        let same_slot = statement.is_some_and(|statement| statement.identity == ask.identity);
-        if same_slot || asked.replaces() {
+        let same_slot = statement.is_some_and(|statement| statement.identity == details.identity);
+        if same_slot || attempt.replaces() {
             return Ok(Some(namesake.node));
         }
         Err(Error::AlreadyExists(
             format!(
                 "use `--replace` to replace a member that has another slot: the node {} (member \
                  {})",
-                ask.name, namesake.node
+                details.name, namesake.node
             )
             .into(),
         ))
     }
 
-    async fn awaiting(
+    async fn handle_pending(
         &self,
-        known: &Known,
+        state: &AdmissionState,
         join: Join,
-        asked: &Asked,
+        attempt: &AdmissionRequest,
         until: Instant,
-    ) -> Result<JoinAnswer, Error> {
-        let (Asked::Vouched(Vouched { signature, .. }), Some(grant)) = (asked, &known.grant) else {
-            return Ok(awaits(join, known.grant.clone()));
+    ) -> Result<JoinResponse, Error> {
+        let (AdmissionRequest::Vouched(GrantSignature { signature, .. }), Some(grant)) =
+            (attempt, &state.grant)
+        else {
+            return Ok(pending_response(join, state.grant.clone()));
         };
         let node = join.node;
-        if let Some(replaced) = self.places.replaced_by(node)? {
-            self.places.may_go(replaced).await?;
+        if let Some(replaced) = self.replacements.replaced_by(node)? {
+            self.replacements.check_replaceable(replaced).await?;
         }
         let statement = join.statement.to_bytes();
         let by = self
@@ -333,21 +346,21 @@ impl Admissions {
     fn has_run(&self, node: NodeId) -> Result<bool, Error> {
         let votes = self.handles.replica.status().voters.iter().any(|half| half.contains(&node));
         let took = |epoch: &KekEpoch| epoch.acknowledged.contains(&node);
-        let present = |member: &Member| member.standing != Standing::Removed;
+        let present = |member: &Member| member.standing != MembershipState::Removed;
         self.handles.local.read(|view| {
             let present = view::member(view, node)?.as_ref().is_some_and(present);
             Ok(present && (votes || view::epochs(view)?.iter().any(took)))
         })
     }
 
-    fn admission(&self, node: NodeId) -> Result<JoinAnswer, Error> {
+    fn admission(&self, node: NodeId) -> Result<JoinResponse, Error> {
         self.handles.local.read(|view| {
             let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
             let members = view::present_members(view)?;
             if !members.iter().any(|member| member.node == node) {
-                return Ok(JoinAnswer::Refused(format!("node {node} was removed")));
+                return Ok(JoinResponse::Refused(format!("node {node} was removed")));
             }
-            Ok(JoinAnswer::Admitted(Box::new(Admission {
+            Ok(JoinResponse::Admitted(Box::new(Admission {
                 cluster: cluster.id,
                 node,
                 members,
@@ -357,11 +370,11 @@ impl Admissions {
     }
 }
 
-fn awaits(join: Join, grant: Option<AdmissionGrant>) -> JoinAnswer {
+fn pending_response(join: Join, grant: Option<AdmissionGrant>) -> JoinResponse {
     let statement = join.statement;
     match grant {
-        Some(grant) => JoinAnswer::Grantable { statement, grant },
-        None => JoinAnswer::Pending { statement },
+        Some(grant) => JoinResponse::Grantable { statement, grant },
+        None => JoinResponse::Pending { statement },
     }
 }
 

@@ -4,31 +4,35 @@ use std::sync::Arc;
 
 use model::{ApproveJoin, Enrolment, Join, Member, view};
 use model_types::NodeId;
-use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadCluster, Seen};
+use pipeline::{ChangeCluster, ChangeResponse, Error, ReadCluster, ReadResponse, RequestContext};
 use trust::signature::MEMBER;
 
-use super::replacement::Places;
+use super::replacement::ReplacementChecker;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
-use crate::membership::signature_error::unsigned;
+use crate::membership::signature_error::signature_error;
 
 /// Lists and approves join requests.
 #[derive(Clone, Debug)]
-pub struct Approvals {
+pub struct JoinApprovals {
     handles: Handles,
     roster: Arc<Roster>,
-    places: Places,
+    replacements: ReplacementChecker,
 }
 
-impl Approvals {
-    pub(crate) fn new(handles: Handles, roster: Arc<Roster>, places: Places) -> Self {
-        Self { handles, roster, places }
+impl JoinApprovals {
+    pub(crate) fn new(
+        handles: Handles,
+        roster: Arc<Roster>,
+        replacements: ReplacementChecker,
+    ) -> Self {
+        Self { handles, roster, replacements }
     }
 
     pub async fn list(
         &self,
-        invocation: &mut Invocation,
-    ) -> Result<Seen<Vec<(Join, Option<Enrolment>)>>, Error> {
+        invocation: &mut RequestContext,
+    ) -> Result<ReadResponse<Vec<(Join, Option<Enrolment>)>>, Error> {
         self.handles
             .requests
             .read::<ReadCluster, _>(invocation, |view| {
@@ -46,11 +50,11 @@ impl Approvals {
     /// `statement`. They are verified before the change is proposed, and again by every node.
     pub async fn approve(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         node: NodeId,
         statement: Vec<u8>,
         signatures: &[u8],
-    ) -> Result<Changed<Member>, Error> {
+    ) -> Result<ChangeResponse<Member>, Error> {
         let (permit, _) = self
             .handles
             .requests
@@ -59,14 +63,18 @@ impl Approvals {
                     .ok_or_else(|| Error::NotFound(format!("the join of node {node}").into()))
             })
             .await?;
-        let signatures =
-            trust::attribute(&self.roster.pinned().operators.keys, MEMBER, &statement, signatures);
+        let signatures = trust::identify_signers(
+            &self.roster.pinned().operators.keys,
+            MEMBER,
+            &statement,
+            signatures,
+        );
         if let Err(refused) = self.roster.pinned().verify_member(node, &statement, &signatures) {
             tracing::warn!(node = node.0, %refused, "rejected a join approval that lacks valid operator signatures");
-            return Err(unsigned(&refused));
+            return Err(signature_error(&refused));
         }
-        if let Some(replaced) = self.places.replaced_by(node)? {
-            self.places.may_go(replaced).await?;
+        if let Some(replaced) = self.replacements.replaced_by(node)? {
+            self.replacements.check_replaceable(replaced).await?;
         }
         let change = ApproveJoin { node, statement, signatures };
         self.handles.requests.commit(invocation, permit, change).await

@@ -10,13 +10,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use crypto::{Sealed, SecretBytes};
+use crypto::{GcmCiphertext, SecretBytes};
 use hsm::{HsmError, KekId, Slot};
 use model_types::Lineage;
 use pipeline::Error;
 use serde::Serialize;
 use tokio::time::Instant;
-use wrapping::unserved;
+use wrapping::hsm_error;
 
 use crate::handles::Handles;
 use crate::lock::lock;
@@ -27,12 +27,12 @@ use crate::protocol::Challenge;
 const LABEL: &str = "strongroom.challenge.v1";
 const TTL: Duration = Duration::from_secs(30);
 /// The maximum number of outstanding challenges.
-const MOST: usize = 32;
+const MAX_PENDING_CHALLENGES: usize = 32;
 
 /// The joining node's identity key, proved in the TLS handshake, and the other details that it
 /// claims.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
-pub(crate) struct Asker<'a> {
+pub(crate) struct JoinerIdentity<'a> {
     pub(crate) lineage: Lineage,
     pub(crate) name: &'a str,
     pub(crate) enrolment: &'a [u8],
@@ -41,17 +41,17 @@ pub(crate) struct Asker<'a> {
 
 /// The outstanding challenges that this node issued as leader. Clones share state.
 #[derive(Clone, Debug)]
-pub(crate) struct Challenges {
+pub(crate) struct UnwrapChallenges {
     handles: Handles,
     slot: Slot,
     roster: Arc<Roster>,
-    open: Arc<Mutex<Open>>,
+    open: Arc<Mutex<PendingChallenges>>,
 }
 
-type Open = BTreeMap<[u8; 16], Made>;
+type PendingChallenges = BTreeMap<[u8; 16], PendingChallenge>;
 
 #[derive(Debug)]
-struct Made {
+struct PendingChallenge {
     /// The throwaway KEK wrapped to the leader, which needs it to verify the response.
     share: Vec<u8>,
     canary: Vec<u8>,
@@ -59,38 +59,38 @@ struct Made {
     until: Instant,
 }
 
-impl Challenges {
+impl UnwrapChallenges {
     pub(crate) fn new(handles: Handles, slot: Slot, roster: Arc<Roster>) -> Self {
         Self { handles, slot, roster, open: Arc::default() }
     }
 
-    pub(crate) async fn make(&self, asker: &Asker<'_>) -> Result<Challenge, Error> {
+    pub(crate) async fn make(&self, joiner: &JoinerIdentity<'_>) -> Result<Challenge, Error> {
         // Check capacity before doing any HSM work. It is checked again when the challenge is
         // stored.
-        drop(self.room()?);
+        drop(self.lock_with_capacity()?);
         let own = self.roster.peer(self.handles.local.node_id());
         let own = own.ok_or(Error::NotLeader { leader: None })?.statement.enrolment;
-        let id = self.handles.local.seams().id()?;
-        let recipients = vec![asker.enrolment.to_vec(), own];
-        let made = self.slot.make_epoch(KekId(id), recipients).await.map_err(unserved)?;
+        let id = self.handles.local.environment().random_id()?;
+        let recipients = vec![joiner.enrolment.to_vec(), own];
+        let made = self.slot.generate_kek(KekId(id), recipients).await.map_err(hsm_error)?;
         let [share, own]: [Vec<u8>; 2] = made.shares.try_into().map_err(|_| {
-            unserved(HsmError::Device(
+            hsm_error(HsmError::Device(
                 "expected one wrapped KEK for each of the two recipients".into(),
             ))
         })?;
         let (canary, until) = (made.canary, Instant::now() + TTL);
-        let expected = transcript(id, asker);
-        let made = Made { share: own, canary: canary.clone(), expected, until };
-        self.room()?.insert(id, made);
+        let expected = transcript(id, joiner);
+        let made = PendingChallenge { share: own, canary: canary.clone(), expected, until };
+        self.lock_with_capacity()?.insert(id, made);
         Ok(Challenge { id, share, canary })
     }
 
     /// Returns whether `sealed` is the correct response to challenge `id` for this joining node.
     /// Each challenge allows one attempt.
-    pub(crate) async fn is_answered(
+    pub(crate) async fn verify(
         &self,
         id: [u8; 16],
-        asker: &Asker<'_>,
+        joiner: &JoinerIdentity<'_>,
         sealed: Vec<u8>,
     ) -> Result<bool, Error> {
         let made = lock(&self.open).remove(&id);
@@ -99,32 +99,37 @@ impl Challenges {
             // joining node start over.
             return Err(Error::NotLeader { leader: None });
         };
-        if made.expected != transcript(id, asker) {
+        if made.expected != transcript(id, joiner) {
             return Ok(false);
         }
         let opened = self.open(id, made, sealed).await;
-        let _ = self.slot.forget(KekId(id)).await;
+        let _ = self.slot.destroy_kek(KekId(id)).await;
         opened
     }
 
-    async fn open(&self, id: [u8; 16], made: Made, sealed: Vec<u8>) -> Result<bool, Error> {
-        let Some(sealed) = Sealed::of_length(made.expected.len(), &sealed) else {
+    async fn open(
+        &self,
+        id: [u8; 16],
+        made: PendingChallenge,
+        sealed: Vec<u8>,
+    ) -> Result<bool, Error> {
+        let Some(sealed) = GcmCiphertext::from_bytes(made.expected.len(), &sealed) else {
             return Ok(false);
         };
-        self.slot.accept_share(KekId(id), made.share, made.canary).await.map_err(unserved)?;
+        self.slot.import_kek(KekId(id), made.share, made.canary).await.map_err(hsm_error)?;
         match self.slot.unwrap(KekId(id), sealed, LABEL.as_bytes().to_vec()).await {
             Ok(opened) => Ok(opened.expose(|bytes| bytes == made.expected)),
             Err(HsmError::Integrity) => Ok(false),
-            Err(error) => Err(unserved(error)),
+            Err(error) => Err(hsm_error(error)),
         }
     }
 
     /// Locks the outstanding challenges and drops expired ones. Fails if there is no room for
     /// another.
-    fn room(&self) -> Result<MutexGuard<'_, Open>, Error> {
+    fn lock_with_capacity(&self) -> Result<MutexGuard<'_, PendingChallenges>, Error> {
         let (mut open, now) = (lock(&self.open), Instant::now());
         open.retain(|_, made| made.until > now);
-        if open.len() >= MOST {
+        if open.len() >= MAX_PENDING_CHALLENGES {
             return Err(Error::RateLimited("too many nodes ask to join at once".into()));
         }
         Ok(open)
@@ -136,18 +141,18 @@ impl Challenges {
 pub(crate) async fn answer(
     slot: &Slot,
     challenge: &Challenge,
-    asker: &Asker<'_>,
+    joiner: &JoinerIdentity<'_>,
 ) -> Result<Vec<u8>, HsmError> {
     let Challenge { id, share, canary } = challenge.clone();
-    let said = SecretBytes::from_zeroizing(transcript(id, asker).to_vec().into());
+    let digest = SecretBytes::from_zeroizing(transcript(id, joiner).to_vec().into());
     let kek = KekId(id);
-    slot.accept_share(kek, share, canary).await?;
-    let sealed = slot.wrap(kek, said, LABEL.as_bytes().to_vec()).await;
-    let forgotten = slot.forget(kek).await;
+    slot.import_kek(kek, share, canary).await?;
+    let sealed = slot.wrap(kek, digest, LABEL.as_bytes().to_vec()).await;
+    let forgotten = slot.destroy_kek(kek).await;
     let sealed = sealed?;
     forgotten.map(|()| sealed.to_bytes())
 }
 
-fn transcript(id: [u8; 16], asker: &Asker<'_>) -> [u8; 32] {
-    crypto::sha256(&trust::encode(&(LABEL, id, asker)))
+fn transcript(id: [u8; 16], joiner: &JoinerIdentity<'_>) -> [u8; 32] {
+    crypto::sha256(&trust::encode(&(LABEL, id, joiner)))
 }

@@ -12,22 +12,24 @@ use model::{ENROLMENT_FORMAT, FORMAT_OLDEST, Member};
 use model_types::{ClusterId, NodeId};
 use thiserror::Error;
 use tokio::time::Instant;
-use transport::{Bytes, CallError, Introduction, Peers, Refusal};
-use trust::{Pinned, Statement, fingerprint};
+use transport::{Bytes, CallError, JoinConnection, PeerRejection, Peers};
+use trust::{MemberStatement, TrustRoot, fingerprint};
 use zeroize::Zeroizing;
 
 use super::challenge;
-use super::challenge::Asker;
-use super::parsed_token::{Ticket, Unbelieved};
+use super::challenge::JoinerIdentity;
+use super::parsed_token::{ParsedJoinToken, UntrustedServer};
 use crate::peer::identity::SlotIdentity;
-use crate::protocol::{Admission, Apply, Ask, JoinAnswer, JoinRequest, Proof, Vouched};
+use crate::protocol::{
+    Admission, Apply, Ask, ChallengeResponse, GrantSignature, JoinRequest, JoinResponse,
+};
 
-const POLL: Duration = Duration::from_millis(500);
-const CALL: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The details with which a node asks to become a member.
 #[derive(Clone, Debug)]
-pub struct Newcomer {
+pub struct JoiningNode {
     pub name: String,
     pub api_address: String,
     pub peer_address: String,
@@ -41,7 +43,7 @@ pub struct Newcomer {
 
 /// Progress reported to the user while a node waits to join.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Progress {
+pub enum JoinProgress {
     /// No server has given a valid response yet. The node keeps retrying.
     Waiting { why: String },
     /// The request is waiting for an operator to check this fingerprint and approve it.
@@ -50,10 +52,10 @@ pub enum Progress {
 
 /// The result of a successful join, which the node persists before it starts its replica.
 #[derive(Clone, Debug)]
-pub struct Admitted {
+pub struct AdmittedNode {
     pub cluster: ClusterId,
     pub node: NodeId,
-    pub pinned: Pinned,
+    pub pinned: TrustRoot,
     /// The members whose operator signatures were verified. They are the node's initial trusted
     /// peers.
     pub members: Vec<Member>,
@@ -81,81 +83,81 @@ pub async fn join(
     slot: &Slot,
     token: &str,
     addresses: &[String],
-    me: &Newcomer,
+    me: &JoiningNode,
     deadline: Instant,
-    mut progress: impl FnMut(Progress),
-) -> Result<Admitted, JoinError> {
-    let ticket = Ticket::parse(token).ok_or(JoinError::Token)?;
+    mut progress: impl FnMut(JoinProgress),
+) -> Result<AdmittedNode, JoinError> {
+    let ticket = ParsedJoinToken::parse(token).ok_or(JoinError::Token)?;
     let keys = slot.node_keys(&me.name).await?;
-    let peers = stranger(slot, &keys, transport::Options::default())?;
-    let asking = Asking { slot, ticket, token, keys, me };
-    let mut told = None;
+    let peers = non_member_transport(slot, &keys, transport::Options::default())?;
+    let client = JoinClient { slot, ticket, token, keys, me };
+    let mut last_reported = None;
     let mut why = "no address was given".to_owned();
     loop {
         for address in addresses {
-            let now = match asking.ask(&peers, address).await {
-                Ok(Heard::Admitted(admitted)) => return Ok(*admitted),
-                Ok(Heard::Refused(why)) => return Err(JoinError::Refused(why)),
-                Ok(Heard::Pending(node)) => {
+            let now = match client.attempt(&peers, address).await {
+                Ok(AttemptOutcome::AdmittedNode(admitted)) => return Ok(*admitted),
+                Ok(AttemptOutcome::Refused(why)) => return Err(JoinError::Refused(why)),
+                Ok(AttemptOutcome::Pending(node)) => {
                     let fingerprint =
-                        fingerprint(&asking.keys.enrolment_spki, &asking.keys.identity_spki);
+                        fingerprint(&client.keys.enrolment_spki, &client.keys.identity_spki);
                     why = format!("node {node} awaits an operator's signature");
-                    Progress::Pending { node, fingerprint }
+                    JoinProgress::Pending { node, fingerprint }
                 }
                 Err(failed) => {
                     why = format!("{address}: {failed}");
-                    Progress::Waiting { why: why.clone() }
+                    JoinProgress::Waiting { why: why.clone() }
                 }
             };
-            let pending = matches!(now, Progress::Pending { .. });
-            if told.as_ref() != Some(&now) {
+            let pending = matches!(now, JoinProgress::Pending { .. });
+            if last_reported.as_ref() != Some(&now) {
                 progress(now.clone());
-                told = Some(now);
+                last_reported = Some(now);
             }
             if pending {
                 break;
             }
         }
-        if Instant::now() + POLL >= deadline {
+        if Instant::now() + POLL_INTERVAL >= deadline {
             return Err(JoinError::Deadline(why));
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Creates the peer transport for a node that has no cluster yet, and so has no trusted peers.
-pub fn stranger(
+pub fn non_member_transport(
     slot: &Slot,
     keys: &NodeKeys,
     options: transport::Options,
 ) -> Result<Peers, transport::SetupError> {
     let identity = SlotIdentity::new(slot.clone(), keys.identity_spki.clone());
-    Peers::new(std::sync::Arc::new(identity), std::sync::Arc::new(Nobody), options)
+    Peers::new(std::sync::Arc::new(identity), std::sync::Arc::new(EmptyRoster), options)
 }
 
-struct Asking<'a> {
+struct JoinClient<'a> {
     slot: &'a Slot,
-    ticket: Ticket,
+    ticket: ParsedJoinToken,
     token: &'a str,
     keys: NodeKeys,
-    me: &'a Newcomer,
+    me: &'a JoiningNode,
 }
 
-enum Heard {
+enum AttemptOutcome {
     Pending(NodeId),
-    Admitted(Box<Admitted>),
+    AdmittedNode(Box<AdmittedNode>),
     Refused(String),
 }
 
 /// Why a join attempt through one server failed. Another server may succeed.
 #[derive(Debug, Error)]
-enum Doubt {
+enum AttemptError {
     #[error(transparent)]
     Call(#[from] CallError),
     #[error("its response is malformed")]
     Malformed,
     #[error(transparent)]
-    Unbelieved(#[from] Unbelieved),
+    Untrusted(#[from] UntrustedServer),
     #[error("it sent an unexpected response")]
     Unexpected,
     #[error("{0}")]
@@ -164,72 +166,79 @@ enum Doubt {
     Slot(#[from] HsmError),
 }
 
-impl Asking<'_> {
-    async fn ask(&self, peers: &Peers, address: &str) -> Result<Heard, Doubt> {
-        let deadline = Instant::now() + CALL;
-        let server = peers.introduce(address, deadline).await?;
-        let who = tell(&server, &JoinRequest::Who, deadline).await?;
-        let JoinAnswer::Presence { operators, member } = who else { return Err(Doubt::Unexpected) };
+impl JoinClient<'_> {
+    async fn attempt(&self, peers: &Peers, address: &str) -> Result<AttemptOutcome, AttemptError> {
+        let deadline = Instant::now() + RPC_TIMEOUT;
+        let server = peers.connect_for_join(address, deadline).await?;
+        let who = send_request(&server, &JoinRequest::Identify, deadline).await?;
+        let JoinResponse::Identity { operators, member } = who else {
+            return Err(AttemptError::Unexpected);
+        };
         let current = self.format(&server, deadline).await?;
-        if let Err(newer) = model::readable(current, self.me.format_max) {
-            return Ok(Heard::Refused(newer.to_string()));
+        if let Err(newer) = model::check_format_supported(current, self.me.format_max) {
+            return Ok(AttemptOutcome::Refused(newer.to_string()));
         }
         let links = if current < ENROLMENT_FORMAT {
             Vec::new()
         } else {
-            let changes = tell(&server, &JoinRequest::Operators, deadline).await?;
-            let JoinAnswer::Operators { links } = changes else { return Err(Doubt::Unexpected) };
+            let changes = send_request(&server, &JoinRequest::Operators, deadline).await?;
+            let JoinResponse::Operators { links } = changes else {
+                return Err(AttemptError::Unexpected);
+            };
             links
         };
-        let pinned = self.ticket.pins(&operators, &links)?;
-        Ticket::believe(&pinned, &member, &server.server_spki)?;
+        let pinned = self.ticket.resolve_operators(&operators, &links)?;
+        ParsedJoinToken::verify_server(&pinned, &member, &server.server_spki)?;
         // The server is now authenticated, so it is safe to send the join token.
         let request = if current < ENROLMENT_FORMAT {
-            JoinRequest::Ask(Box::new(self.question()))
+            JoinRequest::Ask(Box::new(self.details()))
         } else {
             JoinRequest::Apply(Box::new(self.application()))
         };
-        let mut answer = tell(&server, &request, deadline).await?;
-        if let JoinAnswer::Challenge(challenge) = answer {
-            let sealed = challenge::answer(self.slot, &challenge, &self.asker()).await?;
+        let mut answer = send_request(&server, &request, deadline).await?;
+        if let JoinResponse::Challenge(challenge) = answer {
+            let sealed = challenge::answer(self.slot, &challenge, &self.identity()).await?;
             let (apply, challenge) = (self.application(), challenge.id);
-            let request = JoinRequest::Prove(Box::new(Proof { apply, challenge, sealed }));
-            answer = tell(&server, &request, deadline).await?;
+            let request =
+                JoinRequest::Prove(Box::new(ChallengeResponse { apply, challenge, sealed }));
+            answer = send_request(&server, &request, deadline).await?;
         }
-        if let JoinAnswer::Grantable { statement, grant } = answer {
-            self.is_mine(&pinned, &statement)?;
-            pinned.verify_grant(&grant).map_err(Unbelieved::from)?;
-            let Some(key) = &self.ticket.key else { return Ok(Heard::Pending(statement.node)) };
+        if let JoinResponse::Grantable { statement, grant } = answer {
+            self.check_own_statement(&pinned, &statement)?;
+            pinned.verify_grant(&grant).map_err(UntrustedServer::from)?;
+            let Some(key) = &self.ticket.key else {
+                return Ok(AttemptOutcome::Pending(statement.node));
+            };
             let signature = key.sign(GRANTED_MEMBER, &statement.to_bytes()).to_vec();
             let apply = self.application();
-            let request = JoinRequest::Vouch(Box::new(Vouched { apply, signature }));
-            answer = tell(&server, &request, deadline).await?;
+            let request = JoinRequest::Vouch(Box::new(GrantSignature { apply, signature }));
+            answer = send_request(&server, &request, deadline).await?;
         }
         match answer {
-            JoinAnswer::Pending { statement } => {
-                self.is_mine(&pinned, &statement)?;
-                Ok(Heard::Pending(statement.node))
+            JoinResponse::Pending { statement } => {
+                self.check_own_statement(&pinned, &statement)?;
+                Ok(AttemptOutcome::Pending(statement.node))
             }
-            JoinAnswer::Admitted(admission) => {
-                self.accept(pinned, *admission).map(|admitted| Heard::Admitted(Box::new(admitted)))
-            }
-            JoinAnswer::Refused(why) => Ok(Heard::Refused(why)),
-            JoinAnswer::Presence { .. }
-            | JoinAnswer::Introduced
-            | JoinAnswer::Unavailable(_)
-            | JoinAnswer::Format { .. }
-            | JoinAnswer::Challenge(_)
-            | JoinAnswer::Operators { .. }
-            | JoinAnswer::Greeted(_)
-            | JoinAnswer::Delegate(_)
-            | JoinAnswer::Process(_)
-            | JoinAnswer::Grantable { .. } => Err(Doubt::Unexpected),
+            JoinResponse::Admitted(admission) => self
+                .accept(pinned, *admission)
+                .map(|admitted| AttemptOutcome::AdmittedNode(Box::new(admitted))),
+            JoinResponse::Refused(why) => Ok(AttemptOutcome::Refused(why)),
+            JoinResponse::Identity { .. }
+            | JoinResponse::Introduced
+            | JoinResponse::Unavailable(_)
+            | JoinResponse::Format { .. }
+            | JoinResponse::Challenge(_)
+            | JoinResponse::Operators { .. }
+            | JoinResponse::Greeted(_)
+            | JoinResponse::Delegate(_)
+            | JoinResponse::Process(_)
+            | JoinResponse::Grantable { .. } => Err(AttemptError::Unexpected),
         }
     }
 
-    fn question(&self) -> Ask {
+    fn details(&self) -> Ask {
         Ask {
-            token: self.ticket.shown(self.token),
+            token: self.ticket.without_private_key(self.token),
             name: self.me.name.clone(),
             enrolment: self.keys.enrolment_spki.clone(),
             identity: self.keys.identity_spki.clone(),
@@ -240,11 +249,11 @@ impl Asking<'_> {
     }
 
     fn application(&self) -> Apply {
-        Apply { ask: self.question(), replace: self.me.replace }
+        Apply { ask: self.details(), replace: self.me.replace }
     }
 
-    fn asker(&self) -> Asker<'_> {
-        Asker {
+    fn identity(&self) -> JoinerIdentity<'_> {
+        JoinerIdentity {
             lineage: self.ticket.lineage,
             name: &self.me.name,
             enrolment: &self.keys.enrolment_spki,
@@ -254,49 +263,69 @@ impl Asking<'_> {
 
     /// Queries the cluster's state format. A server that does not recognize the query supports only
     /// the oldest format.
-    async fn format(&self, server: &Introduction, deadline: Instant) -> Result<u16, Doubt> {
-        match tell(server, &JoinRequest::Format, deadline).await {
-            Err(Doubt::Call(CallError::Refused(Refusal::Invalid(_)))) => Ok(FORMAT_OLDEST),
+    async fn format(
+        &self,
+        server: &JoinConnection,
+        deadline: Instant,
+    ) -> Result<u16, AttemptError> {
+        match send_request(server, &JoinRequest::Format, deadline).await {
+            Err(AttemptError::Call(CallError::Rejected(PeerRejection::Invalid(_)))) => {
+                Ok(FORMAT_OLDEST)
+            }
             answer => {
-                let JoinAnswer::Format { current } = answer? else { return Err(Doubt::Unexpected) };
+                let JoinResponse::Format { current } = answer? else {
+                    return Err(AttemptError::Unexpected);
+                };
                 Ok(current)
             }
         }
     }
 
-    fn accept(&self, pinned: Pinned, admission: Admission) -> Result<Admitted, Doubt> {
+    fn accept(
+        &self,
+        pinned: TrustRoot,
+        admission: Admission,
+    ) -> Result<AdmittedNode, AttemptError> {
         let Admission { cluster, node, members, authority_pem } = admission;
         let own = members
             .iter()
             .find(|member| member.node == node)
-            .ok_or(Unbelieved::Foreign("this node is not among its members"))?;
-        self.is_mine(&pinned, &own.verified(&pinned).map_err(Unbelieved::from)?)?;
-        let believed = |member: &Member| member.verified(&pinned).is_ok();
-        let members = members.into_iter().filter(believed).collect();
-        Ok(Admitted { cluster, node, pinned, members, authority_pem })
+            .ok_or(UntrustedServer::Foreign("this node is not among its members"))?;
+        self.check_own_statement(&pinned, &own.verified(&pinned).map_err(UntrustedServer::from)?)?;
+        let is_verified = |member: &Member| member.verified(&pinned).is_ok();
+        let members = members.into_iter().filter(is_verified).collect();
+        Ok(AdmittedNode { cluster, node, pinned, members, authority_pem })
     }
 
     /// Checks that a member statement has the expected lineage and this node's name and keys.
-    fn is_mine(&self, pinned: &Pinned, statement: &Statement) -> Result<(), Unbelieved> {
+    fn check_own_statement(
+        &self,
+        pinned: &TrustRoot,
+        statement: &MemberStatement,
+    ) -> Result<(), UntrustedServer> {
         let same = statement.lineage == pinned.lineage
             && statement.name == self.me.name
             && statement.enrolment == self.keys.enrolment_spki
             && statement.identity == self.keys.identity_spki;
-        if same { Ok(()) } else { Err(Unbelieved::Foreign("its statement is not about this node")) }
+        if same {
+            Ok(())
+        } else {
+            Err(UntrustedServer::Foreign("its statement is not about this node"))
+        }
     }
 }
 
 /// Sends a request to a server, and turns an `Unavailable` response into an error.
-async fn tell(
-    server: &Introduction,
+async fn send_request(
+    server: &JoinConnection,
     request: &JoinRequest,
     deadline: Instant,
-) -> Result<JoinAnswer, Doubt> {
+) -> Result<JoinResponse, AttemptError> {
     let bytes = Zeroizing::new(trust::encode(request));
     let answer = server.call(Bytes::copy_from_slice(&bytes), deadline).await?;
-    let answer = trust::decode(&answer).map_err(|_| Doubt::Malformed)?;
-    if let JoinAnswer::Unavailable(why) = answer {
-        Err(Doubt::Unavailable(why))
+    let answer = trust::decode(&answer).map_err(|_| AttemptError::Malformed)?;
+    if let JoinResponse::Unavailable(why) = answer {
+        Err(AttemptError::Unavailable(why))
     } else {
         Ok(answer)
     }
@@ -304,9 +333,9 @@ async fn tell(
 
 /// An empty set of trusted peers, for a node that has not joined yet.
 #[derive(Debug)]
-struct Nobody;
+struct EmptyRoster;
 
-impl transport::Roster for Nobody {
+impl transport::Roster for EmptyRoster {
     fn node(&self, _: &[u8]) -> Option<transport::NodeId> {
         None
     }
@@ -325,9 +354,9 @@ mod tests {
     use crate::test_members::{member, operators, statement};
 
     #[test]
-    fn an_admission_is_taken_only_for_what_was_asked() {
+    fn admission_must_match_the_request() {
         let (keys, pinned) = operators(1, 1);
-        let me = Newcomer {
+        let me = JoiningNode {
             name: "n2".into(),
             api_address: String::new(),
             peer_address: String::new(),
@@ -345,20 +374,20 @@ mod tests {
             path: dir.path().join("token"),
             pin: secrecy::SecretString::from("1234"),
         };
-        let slot = Slot::open(token, hsm::Options::default()).unwrap();
+        let slot = Slot::open(token, hsm::PoolOptions::default()).unwrap();
         let token = format!("sj.{}.c2VjcmV0{}", TokenId([3; 16]), token_tail(&pinned));
-        let ticket = Ticket::parse(&token).unwrap();
-        let asking = Asking { slot: &slot, ticket, token: "", keys: node_keys, me: &me };
+        let ticket = ParsedJoinToken::parse(&token).unwrap();
+        let client = JoinClient { slot: &slot, ticket, token: "", keys: node_keys, me: &me };
         let admission = |own: Member| Admission {
             cluster: ClusterId([1; 16]),
             node: NodeId(2),
             members: vec![member(&statement(1), &[&keys[0]]), own],
             authority_pem: String::new(),
         };
-        let taken = |own| asking.accept(pinned.clone(), admission(own)).is_ok();
+        let taken = |own| client.accept(pinned.clone(), admission(own)).is_ok();
         assert!(taken(member(&mine, &[&keys[0]])));
         assert!(!taken(member(&mine, &[])), "nobody signed");
-        let swapped = Statement { enrolment: vec![9], ..mine.clone() };
+        let swapped = MemberStatement { enrolment: vec![9], ..mine.clone() };
         assert!(!taken(member(&swapped, &[&keys[0]])), "the enrolment key was swapped");
         assert!(!taken(member(&statement(3), &[&keys[0]])), "it is about another node");
     }

@@ -1,16 +1,16 @@
 //! Parses a join token on the joining node and uses it to authenticate the cluster.
 
 use crypto::sign::OperatorKey;
-use model::{Member, Standing};
+use model::{Member, MembershipState};
 use model_types::{Lineage, TokenId};
 use thiserror::Error;
-use trust::{Operators, OperatorsLink, OperatorsStatement, Pinned, Refused};
+use trust::{Operators, OperatorsLink, OperatorsStatement, StatementError, TrustRoot};
 use zeroize::Zeroizing;
 
 /// A parsed join token: `sj.<id>.<secret>.<lineage>.<digest of the operators>`. A token with an
 /// admission grant has the grant's private key appended.
 #[derive(Debug)]
-pub(crate) struct Ticket {
+pub(crate) struct ParsedJoinToken {
     pub(crate) id: TokenId,
     pub(crate) lineage: Lineage,
     operators: [u8; 32],
@@ -19,14 +19,14 @@ pub(crate) struct Ticket {
 
 /// Why a joining node did not trust a server.
 #[derive(Debug, Error)]
-pub(crate) enum Unbelieved {
+pub(crate) enum UntrustedServer {
     #[error("it does not belong to the cluster that the token names: {0}")]
     Foreign(&'static str),
     #[error("it lacks valid operator signatures: {0}")]
-    Unsigned(#[from] Refused),
+    Unsigned(#[from] StatementError),
 }
 
-impl Ticket {
+impl ParsedJoinToken {
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let parts: Vec<_> = text.split('.').collect();
         let (id, secret, lineage, digest, key) = match parts.as_slice() {
@@ -47,7 +47,7 @@ impl Ticket {
     }
 
     /// Returns the token text to send to the cluster, without the admission grant's private key.
-    pub(crate) fn shown(&self, text: &str) -> String {
+    pub(crate) fn without_private_key(&self, text: &str) -> String {
         let most = if self.key.is_some() { 5 } else { usize::MAX };
         text.split('.').take(most).collect::<Vec<_>>().join(".")
     }
@@ -55,29 +55,31 @@ impl Ticket {
     /// Determines the current operators, starting from those named in the token and following the
     /// chain of signed operator changes. If the token's operators were installed by such a change,
     /// they all signed it, so the earlier statements that it endorses are trusted too.
-    pub(crate) fn pins(
+    pub(crate) fn resolve_operators(
         &self,
         operators: &Operators,
         links: &[OperatorsLink],
-    ) -> Result<Pinned, Unbelieved> {
+    ) -> Result<TrustRoot, UntrustedServer> {
         let named = |operators: &Operators| operators.digest() == self.operators;
         let came = links
             .iter()
             .rev()
-            .filter_map(|link| trust::proved_link(self.lineage, link).ok())
+            .filter_map(|link| trust::verify_new_operators(self.lineage, link).ok())
             .find(|statement| named(&statement.after));
         let began = || {
             let first = trust::decode::<OperatorsStatement>(&links.first()?.statement).ok()?;
-            named(&first.before).then(|| Pinned::first(self.lineage, first.before))
+            named(&first.before).then(|| TrustRoot::initial(self.lineage, first.before))
         };
         let pinned = match came {
-            Some(statement) => Some(Pinned::of_link(self.lineage, statement)),
+            Some(statement) => Some(TrustRoot::from_link(self.lineage, statement)),
             None => began(),
         };
-        let unchanged = || named(operators).then(|| Pinned::first(self.lineage, operators.clone()));
+        let unchanged =
+            || named(operators).then(|| TrustRoot::initial(self.lineage, operators.clone()));
         let pinned = pinned.or_else(unchanged);
-        let (pinned, stopped) =
-            pinned.ok_or(Unbelieved::Foreign("the token names other operators"))?.after(links);
+        let (pinned, stopped) = pinned
+            .ok_or(UntrustedServer::Foreign("the token names other operators"))?
+            .follow_links(links);
         if let Some(unfollowed) = stopped {
             tracing::error!(number = unfollowed.number, "{unfollowed}");
         }
@@ -85,37 +87,39 @@ impl Ticket {
     }
 
     /// Checks that the operators signed the key that the server proved in the TLS handshake.
-    pub(crate) fn believe(
-        pinned: &Pinned,
+    pub(crate) fn verify_server(
+        pinned: &TrustRoot,
         member: &Member,
         proved: &[u8],
-    ) -> Result<(), Unbelieved> {
+    ) -> Result<(), UntrustedServer> {
         let statement = member.verified(pinned)?;
-        if member.standing == Standing::Removed {
-            return Err(Unbelieved::Foreign("it was removed"));
+        if member.standing == MembershipState::Removed {
+            return Err(UntrustedServer::Foreign("it was removed"));
         }
         if statement.identity != proved {
-            return Err(Unbelieved::Foreign("its key is not the one that the operators signed"));
+            return Err(UntrustedServer::Foreign(
+                "its key is not the one that the operators signed",
+            ));
         }
         Ok(())
     }
 }
 
 /// Returns the suffix that follows `sj.<id>.<secret>` in a join token.
-pub(crate) fn token_tail(pinned: &Pinned) -> String {
+pub(crate) fn token_tail(pinned: &TrustRoot) -> String {
     format!(".{}.{}", pinned.lineage, hex::encode(pinned.operators.digest()))
 }
 
 #[cfg(test)]
 mod tests {
-    use trust::Statement;
+    use trust::MemberStatement;
 
     use super::*;
     use crate::test_members::{LINEAGE, member, operators, statement};
 
-    fn ticket(pinned: &Pinned) -> Ticket {
+    fn ticket(pinned: &TrustRoot) -> ParsedJoinToken {
         let text = format!("sj.{}.c2VjcmV0{}", TokenId([3; 16]), token_tail(pinned));
-        Ticket::parse(&text).unwrap()
+        ParsedJoinToken::parse(&text).unwrap()
     }
 
     #[test]
@@ -126,32 +130,32 @@ mod tests {
         assert_eq!(ticket.operators, pinned.operators.digest());
         let tail = token_tail(&pinned);
         for text in ["", "sj", "sj.x.y", "sr.00.00", &format!("sj.{}.{tail}", TokenId([3; 16]))] {
-            assert!(Ticket::parse(text).is_none(), "{text}");
+            assert!(ParsedJoinToken::parse(text).is_none(), "{text}");
         }
     }
 
     #[test]
-    fn a_server_is_believed_for_the_key_it_proved_and_nothing_else() {
+    fn server_is_trusted_only_if_operators_signed_its_key() {
         let (keys, pinned) = operators(1, 1);
         let (strangers, foreign) = operators(1, 1);
         let ticket = ticket(&pinned);
         let server = statement(1);
         let signed = member(&server, &[&keys[0]]);
-        let believe = |operators: &Operators, member: &Member, proved: &[u8]| {
+        let is_trusted = |operators: &Operators, member: &Member, proved: &[u8]| {
             ticket
-                .pins(operators, &[])
-                .is_ok_and(|pinned| Ticket::believe(&pinned, member, proved).is_ok())
+                .resolve_operators(operators, &[])
+                .is_ok_and(|pinned| ParsedJoinToken::verify_server(&pinned, member, proved).is_ok())
         };
         let ours = &pinned.operators;
-        assert!(believe(ours, &signed, &server.identity));
-        assert!(!believe(ours, &signed, &[2, 2]), "a stolen record, another key");
+        assert!(is_trusted(ours, &signed, &server.identity));
+        assert!(!is_trusted(ours, &signed, &[2, 2]), "a stolen record, another key");
         let imposter = member(&server, &[&strangers[0]]);
-        assert!(!believe(ours, &imposter, &server.identity), "signed by a stranger");
-        assert!(!believe(&foreign.operators, &imposter, &server.identity), "other operators");
-        let elsewhere = Statement { lineage: Lineage([9; 16]), ..server.clone() };
+        assert!(!is_trusted(ours, &imposter, &server.identity), "signed by a stranger");
+        assert!(!is_trusted(&foreign.operators, &imposter, &server.identity), "other operators");
+        let elsewhere = MemberStatement { lineage: Lineage([9; 16]), ..server.clone() };
         let elsewhere = member(&elsewhere, &[&keys[0]]);
-        assert!(!believe(ours, &elsewhere, &server.identity), "another lineage");
-        let removed = Member { standing: Standing::Removed, ..signed };
-        assert!(!believe(ours, &removed, &server.identity), "a removed member");
+        assert!(!is_trusted(ours, &elsewhere, &server.identity), "another lineage");
+        let removed = Member { standing: MembershipState::Removed, ..signed };
+        assert!(!is_trusted(ours, &removed, &server.identity), "a removed member");
     }
 }

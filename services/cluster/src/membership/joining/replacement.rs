@@ -5,38 +5,38 @@
 
 use std::time::Duration;
 
-use model::{Standing, view};
+use model::{MembershipState, view};
 use model_types::NodeId;
 use pipeline::Error;
 
 use crate::handles::Handles;
-use crate::membership::members::loses;
-use crate::peer::client::Messenger;
-use crate::protocol::Message;
-use crate::status::poller::Surveyor;
+use crate::membership::members::removal_risk;
+use crate::peer::client::PeerClient;
+use crate::protocol::MemberRequest;
+use crate::status::poller::StatusPoller;
 
 /// A member that does not respond within this time is considered stopped.
-const ANSWERS: Duration = Duration::from_secs(1);
+const LIVENESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
-pub(crate) struct Places {
+pub(crate) struct ReplacementChecker {
     pub(crate) handles: Handles,
-    pub(crate) messenger: Messenger,
-    pub(crate) surveyor: Surveyor,
+    pub(crate) peer_client: PeerClient,
+    pub(crate) status_poller: StatusPoller,
 }
 
-impl Places {
+impl ReplacementChecker {
     /// Checks that the member is unreachable and that removing it does not reduce fault tolerance.
-    pub(crate) async fn may_go(&self, node: NodeId) -> Result<(), Error> {
+    pub(crate) async fn check_replaceable(&self, node: NodeId) -> Result<(), Error> {
         let answers = node == self.handles.local.node_id()
-            || self.messenger.call(node, &Message::Clock, ANSWERS).await.is_ok();
+            || self.peer_client.call(node, &MemberRequest::Clock, LIVENESS_TIMEOUT).await.is_ok();
         if answers {
             return Err(Error::WrongState(
                 format!("node {node} is still running: stop it first, then replace it").into(),
             ));
         }
-        let survey = self.surveyor.survey().await?;
-        match loses(&survey.halves, node) {
+        let survey = self.status_poller.survey().await?;
+        match removal_risk(&survey.halves, node) {
             Some(why) => Err(Error::WrongState(format!("node {node} is needed: {why}").into())),
             None => Ok(()),
         }
@@ -51,7 +51,7 @@ impl Places {
             };
             let member = view::member(view, replaced)?;
             Ok(member
-                .filter(|member| member.standing != Standing::Removed)
+                .filter(|member| member.standing != MembershipState::Removed)
                 .map(|member| member.node))
         })
     }

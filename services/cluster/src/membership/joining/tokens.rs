@@ -7,7 +7,10 @@ use crypto::sign::GRANT;
 use model::{CreateJoinToken, GrantJoins, JoinToken, RevokeJoinToken, view};
 use model_types::limits::JOIN_TOKEN_USES_MAX;
 use model_types::{MemberRole, Span, TokenId};
-use pipeline::{ChangeCluster, Changed, Error, Invocation, Minted, ReadCluster, Seen, mint};
+use pipeline::{
+    ChangeCluster, ChangeResponse, Error, MintedToken, ReadCluster, ReadResponse, RequestContext,
+    mint,
+};
 use serde::{Deserialize, Serialize};
 use trust::AdmissionGrant;
 use zeroize::Zeroizing;
@@ -15,7 +18,7 @@ use zeroize::Zeroizing;
 use super::parsed_token::token_tail;
 use crate::handles::Handles;
 use crate::membership::roster::Roster;
-use crate::membership::signature_error::unsigned;
+use crate::membership::signature_error::signature_error;
 
 const TTL_MAX: Span = Span::from_hours(24 * 7);
 
@@ -46,9 +49,9 @@ impl JoinTokens {
     /// Creates a join token of the form `sj.<id>.<secret>.<lineage>.<operators>`.
     pub async fn create(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         new: NewJoinToken,
-    ) -> Result<Changed<(JoinToken, Zeroizing<String>)>, Error> {
+    ) -> Result<ChangeResponse<(JoinToken, Zeroizing<String>)>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         if new.uses == 0 || new.uses > JOIN_TOKEN_USES_MAX {
             return Err(Error::Invalid(
@@ -58,8 +61,8 @@ impl JoinTokens {
         if new.ttl == Span(0) || new.ttl > TTL_MAX {
             return Err(Error::Invalid("`ttl` must be at most 168h and greater than zero".into()));
         }
-        let Minted { id, text, digest } =
-            mint(self.handles.local.seams(), "sj", &token_tail(&self.roster.pinned()))?;
+        let MintedToken { id, text, digest } =
+            mint(self.handles.local.environment(), "sj", &token_tail(&self.roster.pinned()))?;
         let NewJoinToken { name, name_pattern, zone, role, uses, ttl } = new;
         let new = CreateJoinToken { id, digest, name, name_pattern, zone, role, uses, ttl };
         let made = self.handles.requests.commit(invocation, permit, new).await?;
@@ -68,8 +71,8 @@ impl JoinTokens {
 
     pub async fn list(
         &self,
-        invocation: &mut Invocation,
-    ) -> Result<Seen<Vec<(JoinToken, bool)>>, Error> {
+        invocation: &mut RequestContext,
+    ) -> Result<ReadResponse<Vec<(JoinToken, bool)>>, Error> {
         self.handles
             .requests
             .read::<ReadCluster, _>(invocation, |view| {
@@ -88,18 +91,19 @@ impl JoinTokens {
     /// over `statement`.
     pub async fn grant(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         token: TokenId,
         statement: Vec<u8>,
         signatures: &[u8],
-    ) -> Result<Changed<()>, Error> {
+    ) -> Result<ChangeResponse<()>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         let pinned = self.roster.pinned();
-        let signatures = trust::attribute(&pinned.operators.keys, GRANT, &statement, signatures);
+        let signatures =
+            trust::identify_signers(&pinned.operators.keys, GRANT, &statement, signatures);
         let grant = AdmissionGrant { statement, signatures };
         if let Err(refused) = pinned.verify_grant(&grant) {
             tracing::warn!(%token, %refused, "rejected a grant that lacks valid operator signatures");
-            return Err(unsigned(&refused));
+            return Err(signature_error(&refused));
         }
         self.handles.requests.commit(invocation, permit, GrantJoins { token, grant }).await
     }
@@ -107,9 +111,9 @@ impl JoinTokens {
     /// Revokes a join token, which also disables its admission grant.
     pub async fn revoke(
         &self,
-        invocation: &mut Invocation,
+        invocation: &mut RequestContext,
         id: TokenId,
-    ) -> Result<Changed<()>, Error> {
+    ) -> Result<ChangeResponse<()>, Error> {
         let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         self.handles.requests.commit(invocation, permit, RevokeJoinToken { id }).await
     }

@@ -8,50 +8,50 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 use crate::lock::lock;
-use crate::protocol::JoinAnswer;
+use crate::protocol::JoinResponse;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The kind of data to verify. Each kind has its own rate limit, because an introduction sends both
 /// back to back.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
-pub(super) enum Brought {
+pub(super) enum PayloadKind {
     Operators,
     Members,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Verifier {
+pub(crate) struct ThrottledVerifier {
     /// The time of each peer key's last request. Evading the limit with a new key costs a TLS
     /// handshake.
-    recent: Mutex<HashMap<(Vec<u8>, Brought), Instant>>,
-    turn: tokio::sync::Mutex<()>,
+    recent: Mutex<HashMap<(Vec<u8>, PayloadKind), Instant>>,
+    running: tokio::sync::Mutex<()>,
 }
 
-impl Verifier {
+impl ThrottledVerifier {
     pub(super) async fn verify(
         &self,
         spki: &[u8],
-        brought: Brought,
-        verify: impl FnOnce() -> JoinAnswer + Send + 'static,
-    ) -> JoinAnswer {
-        let later = || JoinAnswer::Unavailable("signatures are verified once a second".into());
-        if !self.is_due(spki, brought) {
+        kind: PayloadKind,
+        verify: impl FnOnce() -> JoinResponse + Send + 'static,
+    ) -> JoinResponse {
+        let later = || JoinResponse::Unavailable("signatures are verified once a second".into());
+        if !self.is_due(spki, kind) {
             return later();
         }
-        let Ok(_turn) = timeout(INTERVAL, self.turn.lock()).await else { return later() };
+        let Ok(_turn) = timeout(INTERVAL, self.running.lock()).await else { return later() };
         let verified = tokio::task::spawn_blocking(|| panics::contain(verify)).await;
         verified
             .ok()
             .and_then(Result::ok)
-            .unwrap_or_else(|| JoinAnswer::Unavailable("it could not be verified".into()))
+            .unwrap_or_else(|| JoinResponse::Unavailable("it could not be verified".into()))
     }
 
-    fn is_due(&self, spki: &[u8], brought: Brought) -> bool {
+    fn is_due(&self, spki: &[u8], kind: PayloadKind) -> bool {
         let mut recent = lock(&self.recent);
         recent.retain(|_, at| at.elapsed() < INTERVAL);
         let before = recent.len();
-        recent.entry((spki.to_vec(), brought)).or_insert_with(Instant::now);
+        recent.entry((spki.to_vec(), kind)).or_insert_with(Instant::now);
         recent.len() > before
     }
 }
@@ -61,16 +61,18 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn each_key_is_heard_once_a_second() {
-        let verifier = Verifier::default();
+    async fn each_key_is_limited_to_one_verification_per_second() {
+        let verifier = ThrottledVerifier::default();
         assert!(
-            verifier.is_due(b"a", Brought::Operators) && verifier.is_due(b"a", Brought::Members)
+            verifier.is_due(b"a", PayloadKind::Operators)
+                && verifier.is_due(b"a", PayloadKind::Members)
         );
         tokio::time::advance(INTERVAL / 2).await;
         assert!(
-            !verifier.is_due(b"a", Brought::Members) && verifier.is_due(b"b", Brought::Members)
+            !verifier.is_due(b"a", PayloadKind::Members)
+                && verifier.is_due(b"b", PayloadKind::Members)
         );
         tokio::time::advance(INTERVAL / 2).await;
-        assert!(verifier.is_due(b"a", Brought::Members));
+        assert!(verifier.is_due(b"a", PayloadKind::Members));
     }
 }

@@ -1,22 +1,22 @@
 //! Checks whether removing a voter would cost the cluster its quorum or its fault tolerance.
 
-use model::{Survives, Voter, survives};
+use model::{ToleratedFailures, Voter, tolerated_failures};
 use model_types::NodeId;
 
 /// Why removing a voter is unsafe.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-pub(crate) enum Loss {
+pub(crate) enum RemovalRisk {
     #[error("it is the last voter: have another node join first")]
     LastVoter,
     #[error("the remaining voters could not serve: repair or add one first")]
     Quorum,
     #[error("the cluster would survive no further loss: add a node first")]
-    Margin,
+    FaultTolerance,
 }
 
 /// Returns the risk of removing `node`, or `None` if the removal makes nothing worse, for example
 /// because the node is already down.
-pub(crate) fn loses(halves: &[Vec<Voter>], node: NodeId) -> Option<Loss> {
+pub(crate) fn removal_risk(halves: &[Vec<Voter>], node: NodeId) -> Option<RemovalRisk> {
     if !halves.iter().flatten().any(|voter| voter.node == node) {
         return None;
     }
@@ -25,21 +25,22 @@ pub(crate) fn loses(halves: &[Vec<Voter>], node: NodeId) -> Option<Loss> {
         .map(|half| half.iter().filter(|voter| voter.node != node).cloned().collect())
         .collect();
     if without.iter().any(Vec::is_empty) {
-        return Some(Loss::LastVoter);
+        return Some(RemovalRisk::LastVoter);
     }
-    let serves = |half: &Vec<Voter>| half.iter().filter(|voter| voter.fit).count() > half.len() / 2;
+    let serves =
+        |half: &Vec<Voter>| half.iter().filter(|voter| voter.is_healthy).count() > half.len() / 2;
     if halves.iter().all(serves) && !without.iter().all(serves) {
-        return Some(Loss::Quorum);
+        return Some(RemovalRisk::Quorum);
     }
-    let (Survives { nodes: before, .. }, Survives { nodes: after, .. }) =
-        (survives(halves), survives(&without));
-    (before > 0 && after == 0).then_some(Loss::Margin)
+    let (ToleratedFailures { nodes: before, .. }, ToleratedFailures { nodes: after, .. }) =
+        (tolerated_failures(halves), tolerated_failures(&without));
+    (before > 0 && after == 0).then_some(RemovalRisk::FaultTolerance)
 }
 
 /// Returns whether the other healthy voters fall short of a majority without `node`.
-pub(crate) fn needed_to_leave(halves: &[Vec<Voter>], node: NodeId) -> bool {
+pub(crate) fn is_needed_for_quorum(halves: &[Vec<Voter>], node: NodeId) -> bool {
     let others = |half: &Vec<Voter>| {
-        half.iter().filter(|voter| voter.fit && voter.node != node).count() <= half.len() / 2
+        half.iter().filter(|voter| voter.is_healthy && voter.node != node).count() <= half.len() / 2
     };
     halves.iter().any(|half| half.iter().any(|voter| voter.node == node) && others(half))
 }
@@ -50,31 +51,32 @@ mod tests {
 
     /// Parses one voter per character: `+` is healthy and `-` is unhealthy.
     fn voters(text: &str) -> Vec<Vec<Voter>> {
-        let voter = |(mark, node)| Voter { node: NodeId(node), zone: None, fit: mark == '+' };
+        let voter =
+            |(mark, node)| Voter { node: NodeId(node), zone: None, is_healthy: mark == '+' };
         vec![text.chars().zip(1..).map(voter).collect()]
     }
 
     #[test]
-    fn removals_that_hurt() {
+    fn unsafe_removals_are_detected() {
         for (now, node, expected) in [
-            ("+", 1, Some(Loss::LastVoter)),
-            ("+++", 3, Some(Loss::Margin)),
+            ("+", 1, Some(RemovalRisk::LastVoter)),
+            ("+++", 3, Some(RemovalRisk::FaultTolerance)),
             ("++-", 3, None),
-            ("++-", 1, Some(Loss::Quorum)),
+            ("++-", 1, Some(RemovalRisk::Quorum)),
             ("++++", 4, None),
             ("+++++", 5, None),
             ("+++--", 5, None),
-            ("+++--", 1, Some(Loss::Quorum)),
+            ("+++--", 1, Some(RemovalRisk::Quorum)),
             ("+--", 3, None),
             ("++", 2, None),
             ("+++", 9, None),
         ] {
-            assert_eq!(loses(&voters(now), NodeId(node)), expected, "{now} without {node}");
+            assert_eq!(removal_risk(&voters(now), NodeId(node)), expected, "{now} without {node}");
         }
     }
 
     #[test]
-    fn voters_that_are_needed_for_their_own_leaving() {
+    fn voter_may_be_needed_to_commit_its_own_removal() {
         for (now, node, expected) in [
             ("+++", 3, false),
             ("++", 2, true),
@@ -84,7 +86,7 @@ mod tests {
             ("+++--", 1, true),
             ("+++", 9, false),
         ] {
-            assert_eq!(needed_to_leave(&voters(now), NodeId(node)), expected, "{now}, {node}");
+            assert_eq!(is_needed_for_quorum(&voters(now), NodeId(node)), expected, "{now}, {node}");
         }
     }
 }

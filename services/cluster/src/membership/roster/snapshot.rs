@@ -4,20 +4,20 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use model::{Broken, Member, Records, Standing, view};
+use model::{Member, MembershipState, Records, StateReadError, view};
 use model_types::{NodeId, Revision};
-use trust::{OperatorsLink, Pinned, Statement};
+use trust::{MemberStatement, OperatorsLink, TrustRoot};
 
 /// A member whose operator signatures have been verified.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Peer {
-    pub statement: Statement,
+    pub statement: MemberStatement,
     pub peer_address: String,
 }
 
 /// The membership records from one read of the replicated state.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Written {
+pub(super) struct StoredMembers {
     /// The revision of the cluster record, or `None` if the cluster is not initialized.
     pub(super) revision: Option<Revision>,
     /// The lowest node ID in this cluster. Lower IDs belong to a cluster that it was restored or
@@ -29,30 +29,30 @@ pub(super) struct Written {
 
 /// The inputs from which the set of trusted members is computed.
 #[derive(Clone, Debug)]
-pub(super) struct Sources {
+pub(super) struct RosterSources {
     pub(super) me: NodeId,
     /// The trusted operator keys. They change only through rotations signed by the previous
     /// operators.
-    pub(super) pinned: Arc<Pinned>,
+    pub(super) pinned: Arc<TrustRoot>,
     pub(super) seeds: Vec<Member>,
     pub(super) introduced: BTreeMap<NodeId, Member>,
-    pub(super) written: Written,
+    pub(super) stored: StoredMembers,
 }
 
 #[derive(Debug)]
-pub(super) struct Known {
-    pub(super) sources: Sources,
+pub(super) struct RosterSnapshot {
+    pub(super) sources: RosterSources,
     pub(super) peers: BTreeMap<NodeId, Peer>,
     pub(super) by_identity: HashMap<Vec<u8>, NodeId>,
 }
 
-impl Written {
+impl StoredMembers {
     /// Reads the membership records, or returns `None` if the cluster record is still at revision
     /// `known`.
-    pub(super) fn since(
+    pub(super) fn load_if_changed(
         known: Option<Revision>,
         records: &impl Records,
-    ) -> Result<Option<Self>, Broken> {
+    ) -> Result<Option<Self>, StateReadError> {
         let revision = view::cluster(records)?.map(|cluster| cluster.revision);
         if revision == known {
             return Ok(None);
@@ -63,28 +63,35 @@ impl Written {
         Ok(Some(Self { revision, first, members, links }))
     }
 
-    pub(super) fn standing(&self, node: NodeId) -> Option<Standing> {
+    pub(super) fn standing(&self, node: NodeId) -> Option<MembershipState> {
         self.members.iter().find(|member| member.node == node).map(|member| member.standing)
     }
 }
 
-impl Sources {
+impl RosterSources {
     /// Returns the lowest node ID in this cluster. Until the state is initialized, this is the
     /// lowest ID among the members received on joining.
-    pub(super) fn first(&self) -> NodeId {
+    pub(super) fn first_node_id(&self) -> NodeId {
         let first_seed = || self.seeds.iter().map(|seed| seed.node).min();
-        self.written.first.or_else(first_seed).unwrap_or_default()
+        self.stored.first.or_else(first_seed).unwrap_or_default()
     }
 }
 
-impl From<Sources> for Known {
-    fn from(mut sources: Sources) -> Self {
-        let (pinned, stopped) = sources.pinned.after(&sources.written.links);
+impl From<RosterSources> for RosterSnapshot {
+    fn from(mut sources: RosterSources) -> Self {
+        let (pinned, stopped) = sources.pinned.follow_links(&sources.stored.links);
         if let Some(unfollowed) = stopped {
             tracing::error!(number = unfollowed.number, "{unfollowed}");
         }
-        let Sources { me, seeds, introduced, written, .. } = &sources;
-        let peers = believed(&pinned, *me, sources.first(), &written.members, seeds, introduced);
+        let RosterSources { me, seeds, introduced, stored: written, .. } = &sources;
+        let peers = trusted_peers(
+            &pinned,
+            *me,
+            sources.first_node_id(),
+            &written.members,
+            seeds,
+            introduced,
+        );
         let by_identity =
             peers.iter().map(|(node, peer)| (peer.statement.identity.clone(), *node)).collect();
         sources.pinned = Arc::new(pinned);
@@ -93,8 +100,8 @@ impl From<Sources> for Known {
 }
 
 /// Returns the members that this node may communicate with.
-pub(super) fn believed(
-    pinned: &Pinned,
+pub(super) fn trusted_peers(
+    pinned: &TrustRoot,
     me: NodeId,
     first: NodeId,
     members: &[Member],
@@ -104,13 +111,13 @@ pub(super) fn believed(
     // Once the state contains this node's own admission, it supersedes the seed members.
     let admitted = members.iter().any(|member| member.node == me);
     let seeds = seeds.iter().filter(|_| !admitted);
-    let told: BTreeMap<NodeId, &Member> = seeds
+    let candidates: BTreeMap<NodeId, &Member> = seeds
         .chain(introduced.values().filter(|member| member.node >= first))
         .chain(members)
         .map(|member| (member.node, member))
         .collect();
-    told.into_values()
-        .filter(|member| member.standing != Standing::Removed)
+    candidates.into_values()
+        .filter(|member| member.standing != MembershipState::Removed)
         .filter_map(|member| match member.verified(pinned) {
             Ok(statement) => {
                 let peer_address = member.peer_address.clone();

@@ -1,4 +1,4 @@
-use super::snapshot::believed;
+use super::snapshot::trusted_peers;
 use super::*;
 use crate::test_members::{member, operators, statement};
 
@@ -7,7 +7,7 @@ fn nodes(peers: &BTreeMap<NodeId, Peer>) -> Vec<u64> {
 }
 
 #[test]
-fn a_joiner_believes_those_who_admitted_it_until_its_state_knows_it() {
+fn seeds_are_trusted_until_the_state_contains_this_node() {
     let (keys, pinned) = operators(1, 1);
     let (strangers, _) = operators(1, 1);
     let signed = |node| member(&statement(node), &[&keys[0]]);
@@ -15,11 +15,11 @@ fn a_joiner_believes_those_who_admitted_it_until_its_state_knows_it() {
     let seeds = [signed(1), signed(2), member(&statement(9), &[&strangers[0]])];
     let me = NodeId(3);
 
-    let empty = believed(&pinned, me, NodeId(0), &[], &seeds, &none);
+    let empty = trusted_peers(&pinned, me, NodeId(0), &[], &seeds, &none);
     assert_eq!(nodes(&empty), [1, 2], "an unsigned seed is nobody");
-    let replaying = believed(&pinned, me, NodeId(0), &[signed(1)], &seeds, &none);
+    let replaying = trusted_peers(&pinned, me, NodeId(0), &[signed(1)], &seeds, &none);
     assert_eq!(nodes(&replaying), [1, 2], "the log is not at its admission yet");
-    let caught_up = believed(&pinned, me, NodeId(0), &[signed(1), signed(3)], &seeds, &none);
+    let caught_up = trusted_peers(&pinned, me, NodeId(0), &[signed(1), signed(3)], &seeds, &none);
     assert_eq!(nodes(&caught_up), [1, 3], "node 2 was in no state");
 }
 
@@ -30,8 +30,8 @@ fn members_that_moved_are_where_the_configuration_says() {
     let name = seeds[1].verified(&pinned).unwrap().name.clone();
     let roster = Roster::new(NodeId(1), pinned, seeds.to_vec());
     let before = roster.peers();
-    let roster = roster.with_moved(BTreeMap::from([(name, "new:1".to_owned())]));
-    let address = |node| raft_store::Addresses::peer_address(&roster, NodeId(node)).unwrap();
+    let roster = roster.with_address_overrides(BTreeMap::from([(name, "new:1".to_owned())]));
+    let address = |node| raft_store::AddressBook::peer_address(&roster, NodeId(node)).unwrap();
     assert_eq!(address(2), "new:1");
     assert_eq!(roster.peer(NodeId(2)).unwrap().peer_address, "new:1");
     assert_eq!(roster.peers()[&NodeId(2)].peer_address, "new:1");
@@ -39,51 +39,61 @@ fn members_that_moved_are_where_the_configuration_says() {
 }
 
 #[test]
-fn a_removed_member_is_in_no_roster_whoever_introduces_it() {
+fn removed_member_cannot_be_reintroduced() {
     let (keys, pinned) = operators(1, 1);
     let signed = |node| member(&statement(node), &[&keys[0]]);
-    let removed = Member { standing: Standing::Removed, ..signed(2) };
+    let removed = Member { standing: MembershipState::Removed, ..signed(2) };
     let introduced = BTreeMap::from([(NodeId(2), signed(2)), (NodeId(4), signed(4))]);
-    let peers =
-        believed(&pinned, NodeId(1), NodeId(0), &[signed(1), removed], &[signed(2)], &introduced);
+    let peers = trusted_peers(
+        &pinned,
+        NodeId(1),
+        NodeId(0),
+        &[signed(1), removed],
+        &[signed(2)],
+        &introduced,
+    );
     assert_eq!(nodes(&peers), [1, 4]);
 }
 
 #[test]
-fn a_member_of_the_cluster_before_is_in_no_roster_whoever_introduces_it() {
+fn member_of_a_previous_cluster_cannot_be_introduced() {
     let (keys, pinned) = operators(1, 1);
     let signed = |node| member(&statement(node), &[&keys[0]]);
     let introduced = [1, 2, 3, 5].map(|node| (NodeId(node), signed(node)));
     let introduced = BTreeMap::from(introduced);
-    let peers = believed(&pinned, NodeId(4), NodeId(4), &[signed(4)], &[signed(4)], &introduced);
+    let peers =
+        trusted_peers(&pinned, NodeId(4), NodeId(4), &[signed(4)], &[signed(4)], &introduced);
     assert_eq!(nodes(&peers), [4, 5]);
 
     // A joining node without state infers the cluster's lowest node ID from its seed members.
     let roster = Roster::new(NodeId(5), pinned, vec![signed(4)]);
     roster.introduce(&[signed(1), signed(6)]);
     assert_eq!(nodes(&roster.peers()), [4, 6]);
-    assert!(!roster.may_be_ours(NodeId(3)) && roster.may_be_ours(NodeId(4)));
+    assert!(!roster.may_belong_to_cluster(NodeId(3)) && roster.may_belong_to_cluster(NodeId(4)));
 }
 
 #[test]
-fn the_state_can_not_introduce_a_member() {
+fn unsigned_member_in_the_state_is_not_trusted() {
     let (keys, pinned) = operators(1, 1);
     let (strangers, _) = operators(1, 1);
     let members = [member(&statement(1), &[&keys[0]]), member(&statement(2), &[&strangers[0]])];
-    let peers = believed(&pinned, NodeId(1), NodeId(0), &members, &[], &BTreeMap::new());
+    let peers = trusted_peers(&pinned, NodeId(1), NodeId(0), &members, &[], &BTreeMap::new());
     assert_eq!(nodes(&peers), [1]);
 }
 
 #[test]
-fn whoever_was_away_follows_a_signed_change_and_believes_whom_it_vouches_for() {
-    use trust::{Operators, OperatorsStatement, Signature, Statement};
+fn signed_operator_change_updates_the_trusted_members() {
+    use trust::{MemberStatement, Operators, OperatorsStatement, Signature};
     let (old, pinned) = operators(1, 1);
     let (new, after) = operators(2, 2);
     let (one, two) = (member(&statement(1), &[&old[0]]), member(&statement(2), &[&old[0]]));
     let three = member(&statement(3), &[&new[0], &new[1]]);
     let roster = Roster::new(NodeId(1), pinned.clone(), vec![one.clone(), two]);
     let link = |after: &Operators, signers: &[&crypto::sign::OperatorKey]| {
-        let vouched = vec![OperatorsStatement::vouch(Statement::VOUCHED, &one.statement)];
+        let vouched = vec![OperatorsStatement::endorsement_digest(
+            MemberStatement::ENDORSEMENT_LABEL,
+            &one.statement,
+        )];
         let (lineage, before) = (pinned.lineage, pinned.operators.clone());
         let after = after.clone();
         let statement =
@@ -98,24 +108,24 @@ fn whoever_was_away_follows_a_signed_change_and_believes_whom_it_vouches_for() {
     assert_eq!(nodes(&roster.peers()), [1, 2], "who signed for it is nobody yet");
     let (a, b) = (&new[0], &new[1]);
     for few in [&[a, b][..], &[&old[0], a], &[&old[0]]] {
-        roster.follow(&[link(&after.operators, few)]);
+        roster.apply_operator_changes(&[link(&after.operators, few)]);
         assert_eq!(roster.pinned().number, 0);
     }
-    roster.follow(&[link(&after.operators, &[&old[0], a, b])]);
+    roster.apply_operator_changes(&[link(&after.operators, &[&old[0], a, b])]);
     roster.introduce(&[three]);
     assert_eq!(nodes(&roster.peers()), [1, 3], "node 2 is not stood by");
     assert_eq!(roster.pinned().operators, after.operators);
 }
 
 #[test]
-fn before_there_is_a_replica_the_seeds_answer() {
+fn seeds_are_used_before_the_replica_exists() {
     let (keys, pinned) = operators(1, 1);
     let one = member(&statement(1), &[&keys[0]]);
     let two = member(&statement(2), &[&keys[0]]);
     let roster = Roster::new(NodeId(3), pinned, vec![one]);
     assert_eq!(transport::Roster::node(&roster, &[2, 1]), Some(1));
     assert_eq!(transport::Roster::spki(&roster, 1), Some(vec![2, 1]));
-    let address = raft_store::Addresses::peer_address(&roster, NodeId(1));
+    let address = raft_store::AddressBook::peer_address(&roster, NodeId(1));
     assert_eq!(address.as_deref(), Some("127.0.0.1:2001"));
     assert_eq!(transport::Roster::node(&roster, &[2, 2]), None);
     roster.introduce(&[two]);

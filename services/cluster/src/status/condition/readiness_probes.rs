@@ -10,45 +10,45 @@ use tokio::time::Instant;
 
 /// If no readiness probe arrives for this long, the node assumes that no load balancer is watching
 /// it.
-const ASKS: Duration = Duration::from_secs(30);
+const PROBE_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of consecutive failed probes after which a load balancer is assumed to drop the node.
-/// The change takes `SPREAD` to propagate.
-const REFUSALS: u32 = 2;
-const SPREAD: Duration = Duration::from_secs(1);
+/// The change takes `PROPAGATION_DELAY` to propagate.
+const FAILURE_THRESHOLD: u32 = 2;
+const PROPAGATION_DELAY: Duration = Duration::from_secs(1);
 
 /// Estimates from readiness probes whether load balancers still route requests to this node.
 #[derive(Debug, Default)]
-pub struct Steering(Mutex<Asked>);
+pub struct ReadinessProbes(Mutex<ProbeHistory>);
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Asked {
+struct ProbeHistory {
     last: Option<Instant>,
-    refusals: u32,
+    failures: u32,
     /// When the number of consecutive failed probes reached the threshold.
-    refused: Option<Instant>,
+    threshold_reached_at: Option<Instant>,
 }
 
-impl Steering {
+impl ReadinessProbes {
     /// Records the result of a readiness probe.
-    pub fn tell(&self, send: bool) {
+    pub fn record(&self, is_ready: bool) {
         let now = Instant::now();
-        let mut asked = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        asked.last = Some(now);
-        if send {
-            (asked.refusals, asked.refused) = (0, None);
+        let mut history = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        history.last = Some(now);
+        if is_ready {
+            (history.failures, history.threshold_reached_at) = (0, None);
         } else {
-            asked.refusals += 1;
-            if asked.refusals == REFUSALS {
-                asked.refused = Some(now);
+            history.failures += 1;
+            if history.failures == FAILURE_THRESHOLD {
+                history.threshold_reached_at = Some(now);
             }
         }
     }
 
     /// Returns whether load balancers appear to have stopped routing requests to this node.
-    pub fn is_over(&self) -> bool {
-        let asked = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        asked.last.is_none_or(|at| at.elapsed() > ASKS)
-            || asked.refused.is_some_and(|at| at.elapsed() >= SPREAD)
+    pub fn is_out_of_rotation(&self) -> bool {
+        let history = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        history.last.is_none_or(|at| at.elapsed() > PROBE_IDLE_TIMEOUT)
+            || history.threshold_reached_at.is_some_and(|at| at.elapsed() >= PROPAGATION_DELAY)
     }
 }
 
@@ -59,23 +59,23 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn it_is_over_when_all_know_or_nobody_asks() {
-        let steering = Steering::default();
-        assert!(steering.is_over(), "nobody asks");
-        steering.tell(true);
-        assert!(!steering.is_over());
-        steering.tell(false);
-        advance(SPREAD).await;
-        assert!(!steering.is_over(), "one refusal may be chance");
-        steering.tell(false);
-        assert!(!steering.is_over(), "it takes a moment until all know");
-        advance(SPREAD).await;
-        assert!(steering.is_over());
-        steering.tell(false);
-        assert!(steering.is_over(), "and it stays so");
-        steering.tell(true);
-        assert!(!steering.is_over(), "it was sent callers again");
-        advance(ASKS + SPREAD).await;
-        assert!(steering.is_over(), "whoever asked is gone");
+    async fn node_is_out_of_rotation_after_failed_probes_or_without_probes() {
+        let steering = ReadinessProbes::default();
+        assert!(steering.is_out_of_rotation(), "nobody asks");
+        steering.record(true);
+        assert!(!steering.is_out_of_rotation());
+        steering.record(false);
+        advance(PROPAGATION_DELAY).await;
+        assert!(!steering.is_out_of_rotation(), "one refusal may be chance");
+        steering.record(false);
+        assert!(!steering.is_out_of_rotation(), "it takes a moment until all know");
+        advance(PROPAGATION_DELAY).await;
+        assert!(steering.is_out_of_rotation());
+        steering.record(false);
+        assert!(steering.is_out_of_rotation(), "and it stays so");
+        steering.record(true);
+        assert!(!steering.is_out_of_rotation(), "it was sent callers again");
+        advance(PROBE_IDLE_TIMEOUT + PROPAGATION_DELAY).await;
+        assert!(steering.is_out_of_rotation(), "whoever asked is gone");
     }
 }

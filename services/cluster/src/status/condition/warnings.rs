@@ -11,7 +11,7 @@ use crate::metrics::WARNINGS;
 
 /// The setting or subsystem that a warning concerns.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Setting {
+pub enum WarningKind {
     /// A problem with the audit log's disk space or checkpoints.
     Audit,
     /// Archiving the audit log to the backup folder failed.
@@ -21,7 +21,7 @@ pub enum Setting {
     Clock,
     /// This node is fenced, because another member reported that it has lost Raft votes or log
     /// entries.
-    Doubt,
+    Fenced,
     LogFile,
     /// This node's TLS certificate lacks some of its host names.
     Names,
@@ -34,7 +34,7 @@ pub enum Setting {
     Tls,
 }
 
-impl Label for Setting {
+impl Label for WarningKind {
     const NAME: &'static str = "setting";
 
     fn all() -> impl Iterator<Item = Self> {
@@ -43,7 +43,7 @@ impl Label for Setting {
             Self::BackupAudit,
             Self::BackupFolder,
             Self::Clock,
-            Self::Doubt,
+            Self::Fenced,
             Self::LogFile,
             Self::Names,
             Self::OpenFiles,
@@ -60,7 +60,7 @@ impl Label for Setting {
             Self::BackupAudit => "backup.audit",
             Self::BackupFolder => "backup.folder",
             Self::Clock => "clock",
-            Self::Doubt => "doubt",
+            Self::Fenced => "doubt",
             Self::LogFile => "log.file",
             Self::Names => "api.names",
             Self::OpenFiles => "nofile",
@@ -79,25 +79,25 @@ impl Default for Warnings {
     /// Starts with no warnings, and sets every warning metric to zero so that it is exported from
     /// the start.
     fn default() -> Self {
-        Setting::all().for_each(|setting| WARNINGS[setting].set(false));
+        WarningKind::all().for_each(|setting| WARNINGS[setting].set(false));
         Self(Arc::default())
     }
 }
 
 impl Warnings {
     /// Raises or clears a warning based on the result of a check. Only changes are logged.
-    pub fn tell<E: Display>(&self, about: Setting, found: Result<(), E>) {
-        let (mut all, setting) = (lock(&self.0), about.word());
+    pub fn report<E: Display>(&self, kind: WarningKind, result: Result<(), E>) {
+        let (mut all, setting) = (lock(&self.0), kind.word());
         let before = all.get(setting);
-        match found.map_err(|why| why.to_string()) {
+        match result.map_err(|why| why.to_string()) {
             Err(why) if before != Some(&why) => {
                 tracing::warn!(setting, %why, "a setting does not work");
-                WARNINGS[about].set(true);
+                WARNINGS[kind].set(true);
                 all.insert(setting, why);
             }
             Ok(()) if before.is_some() => {
                 tracing::info!(setting, "a setting works again");
-                WARNINGS[about].set(false);
+                WARNINGS[kind].set(false);
                 all.remove(setting);
             }
             Ok(()) | Err(_) => {}
@@ -117,12 +117,12 @@ mod tests {
     #[test]
     fn a_setting_has_one_line_while_it_does_not_work() {
         let warnings = Warnings::default();
-        warnings.tell(Setting::LogFile, Ok::<_, &str>(()));
-        warnings.tell(Setting::BackupFolder, Err("it is not there"));
-        warnings.tell(Setting::BackupFolder, Err("it is a file"));
+        warnings.report(WarningKind::LogFile, Ok::<_, &str>(()));
+        warnings.report(WarningKind::BackupFolder, Err("it is not there"));
+        warnings.report(WarningKind::BackupFolder, Err("it is a file"));
         assert_eq!(warnings.lines(), ["`backup.folder`: it is a file"]);
         assert!(telemetry::text().contains("strongroom_warnings{setting=\"backup.folder\"} 1"));
-        warnings.tell(Setting::BackupFolder, Ok::<_, &str>(()));
+        warnings.report(WarningKind::BackupFolder, Ok::<_, &str>(()));
         assert!(warnings.lines().is_empty());
         assert!(telemetry::text().contains("strongroom_warnings{setting=\"backup.folder\"} 0"));
     }

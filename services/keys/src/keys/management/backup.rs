@@ -7,7 +7,7 @@
 //! "SRKEY" | 1 | 2 | HPKE to the backup recipient of another lineage
 //! ```
 //!
-//! The plaintext is [`Contents`] in the state's record encoding, followed by each version's key
+//! The plaintext is [`BackupContents`] in the state's record encoding, followed by each version's key
 //! material.
 
 use std::sync::Arc;
@@ -19,47 +19,47 @@ use model_types::limits::{KEY_BACKUP_MAX, KEY_BACKUP_VERSIONS_MAX, REASON_MAX};
 use model_types::text::is_plain_line;
 use model_types::{KeyName, Label, Operation, Right, Scope, Version};
 use pipeline::{
-    ChangeKeys, Changed, Context, Error, ExportKeys, Held, Invocation, OperationInput, Permit,
-    ReadKeys, Seen, Sight, active_epoch,
+    AuthorizationContext, ChangeKeys, ChangeResponse, Context, Error, ExportKeys, OperationInput,
+    PendingResult, Permit, ReadKeys, ReadResponse, RequestContext, active_epoch,
 };
 use serde::{Deserialize, Serialize};
-use wrapping::{Bound, internal};
+use wrapping::{KeyBinding, internal};
 use zeroize::Zeroizing;
 
 use super::change::handle_rejection;
 use crate::keys::lineage::LineageKey;
-use crate::keys::operations::export::{Way, check_export};
-use crate::keys::operations::key_access::Uses;
-use crate::keys::operations::select_versions::{Usable, version_of};
-use crate::keys::{Keys, SeenKey, check, named};
+use crate::keys::operations::export::{ExportProtection, check_export};
+use crate::keys::operations::key_access::KeyAccess;
+use crate::keys::operations::select_versions::{UsableVersion, load_version};
+use crate::keys::{KeyDetails, KeyService, check, load_key};
 
-const OF_LINEAGE: &[u8; 7] = b"SRKEY\x01\x01";
-const FOR_RECIPIENT: &[u8; 7] = b"SRKEY\x01\x02";
+const LINEAGE_HEADER: &[u8; 7] = b"SRKEY\x01\x01";
+const RECIPIENT_HEADER: &[u8; 7] = b"SRKEY\x01\x02";
 
 #[derive(Deserialize, Serialize)]
-struct Contents {
+struct BackupContents {
     key: Key,
     usage: Usage,
     /// Each version's metadata and usage, and the length of its key material (0 if it has none).
     versions: Vec<(KeyVersion, Usage, usize)>,
 }
 
-impl Keys {
+impl KeyService {
     /// Returns an encrypted backup of a key. Without a `recipient`, only this cluster and clusters
     /// restored from it can decrypt the backup.
     pub async fn back_up(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         recipient: Option<&[u8]>,
     ) -> Result<Vec<u8>, Error> {
-        let look = |sight: &Sight<'_>| {
-            let key = named(sight, name)?;
+        let read = |authz: &AuthorizationContext<'_>| {
+            let key = load_key(authz, name)?;
             if recipient.is_some() {
-                check_export(&key, Way::Sealed)?;
+                check_export(&key, ExportProtection::Sealed)?;
             }
-            if !key.state.word().allows(Operation::Maintain) {
-                return Err(Error::of_key_state(key.state));
+            if !key.state.kind().allows(Operation::Maintain) {
+                return Err(Error::wrong_key_state(key.state));
             }
             let latest = key.latest().0;
             if latest > KEY_BACKUP_VERSIONS_MAX {
@@ -71,19 +71,20 @@ impl Keys {
             }
             let whole = Arc::new(key.clone());
             let versions = (1..=latest).map(Version).map(|version| {
-                sight.permit_use(Right::BackUpKey, &whole, version, &[])?;
-                version_of(sight, &key, version)
+                authz.require_key_use(Right::BackUpKey, &whole, version, &[])?;
+                load_version(authz, &key, version)
             });
             Ok((versions.collect::<Result<Vec<_>, _>>()?, key))
         };
-        let deadline = invocation.deadline;
+        let deadline = request.deadline;
         let compute = |permit: Permit<ExportKeys>, (versions, key): (Vec<KeyVersion>, Key)| async move {
-            let plain = self.contents(self.uses(permit, deadline), key, versions).await?;
+            let plain =
+                self.encode_backup(self.key_access(permit, deadline), key, versions).await?;
             let (head, body) = match recipient {
                 Some(recipient) => {
-                    let sealed = crypto::seal::seal(recipient, FOR_RECIPIENT, &plain);
+                    let sealed = crypto::seal::seal(recipient, RECIPIENT_HEADER, &plain);
                     (
-                        FOR_RECIPIENT,
+                        RECIPIENT_HEADER,
                         sealed.map_err(|_| {
                             Error::invalid_field(
                                 "recipient",
@@ -100,23 +101,23 @@ impl Keys {
                         version: 1,
                     };
                     (
-                        OF_LINEAGE,
-                        crypto::encrypt(header, &key, OF_LINEAGE, &plain).map_err(internal)?,
+                        LINEAGE_HEADER,
+                        crypto::encrypt(header, &key, LINEAGE_HEADER, &plain).map_err(internal)?,
                     )
                 }
             };
-            let (backup, mut held) = ([&head[..], &body].concat(), Held::for_items(1));
+            let (backup, mut held) = ([&head[..], &body].concat(), PendingResult::with_capacity(1));
             check::length("backup", backup.len(), KEY_BACKUP_MAX)?;
             held.push(Ok(backup), None, None, 0);
             Ok(held)
         };
         let input = OperationInput::default();
-        self.operations.perform(invocation, input, look, compute).await?.remove(0)
+        self.operations.perform(request, input, read, compute).await?.remove(0)
     }
 
-    async fn contents(
+    async fn encode_backup(
         &self,
-        mut uses: Uses<'_>,
+        mut key_access: KeyAccess<'_>,
         key: Key,
         held: Vec<KeyVersion>,
     ) -> Result<Zeroizing<Vec<u8>>, Error> {
@@ -125,14 +126,18 @@ impl Keys {
         for mut held in held {
             let (version, mut length) = (held.version, 0);
             if let Some(wrapped) = held.wrapped.take() {
-                let usable =
-                    Usable { key: Arc::clone(&shared), version, wrapped, is_compromised: false };
-                length = materials.push_mut(uses.uncached(&usable).await?).len();
+                let usable = UsableVersion {
+                    key: Arc::clone(&shared),
+                    version,
+                    wrapped,
+                    is_compromised: false,
+                };
+                length = materials.push_mut(key_access.unwrap_in_hsm(&usable).await?).len();
             }
             versions.push((held, local.read(|view| view::usage(view, key.id, version))?, length));
         }
         let usage = local.read(|view| view::key_usage(view, key.id))?;
-        let head = trust::encode(&Contents { key, usage, versions });
+        let head = trust::encode(&BackupContents { key, usage, versions });
         // Allocate the full size now: a reallocation would leave copies of key material in freed
         // memory.
         let length = head.len() + materials.iter().map(SecretBytes::len).sum::<usize>();
@@ -147,57 +152,64 @@ impl Keys {
     /// The public key to which unrelated clusters encrypt key backups for this cluster.
     pub async fn backup_recipient(
         &self,
-        invocation: &mut Invocation,
-    ) -> Result<Seen<Vec<u8>>, Error> {
-        let Seen { index, .. } = self.requests.read::<ReadKeys, _>(invocation, |_| Ok(())).await?;
-        let value = self.lineage_key(invocation.deadline).await?.recipient()?.public().to_vec();
-        Ok(Seen { value, index })
+        request: &mut RequestContext,
+    ) -> Result<ReadResponse<Vec<u8>>, Error> {
+        let ReadResponse { index, .. } =
+            self.requests.read::<ReadKeys, _>(request, |_| Ok(())).await?;
+        let value = self.lineage_key(request.deadline).await?.recipient()?.public().to_vec();
+        Ok(ReadResponse { value, index })
     }
 
     /// Restores a key backup into the request's namespace, optionally under a new name.
     pub async fn restore(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         backup: &[u8],
         name: Option<&KeyName>,
-    ) -> Result<Changed<SeenKey>, Error> {
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
         check::length("backup", backup.len(), KEY_BACKUP_MAX)?;
         let (_, epoch) =
-            self.requests.decide::<ChangeKeys, _>(invocation, |sight| active_epoch(sight)).await?;
-        let lineage = self.lineage_key(invocation.deadline).await?;
-        let mut change = self.opened(&lineage, backup, &epoch.value).await?;
-        change.key.namespace = invocation.namespace.clone();
+            self.requests.decide::<ChangeKeys, _>(request, |authz| active_epoch(authz)).await?;
+        let lineage = self.lineage_key(request.deadline).await?;
+        let mut change = self.decrypt_backup(&lineage, backup, &epoch.value).await?;
+        change.key.namespace = request.namespace.clone();
         if let Some(name) = name {
             change.key.name = name.clone();
         }
-        let look = |sight: &Sight<'_>| permit_restored(sight, &change.key);
-        let (permit, _) = self.requests.decide::<ChangeKeys, _>(invocation, look).await?;
-        match self.requests.propose(invocation, permit, change).await? {
-            Ok(done) => self.changed_key(done),
-            Err(reject) => Err(handle_rejection(invocation, reject)),
+        let read = |authz: &AuthorizationContext<'_>| authorize_restore(authz, &change.key);
+        let (permit, _) = self.requests.decide::<ChangeKeys, _>(request, read).await?;
+        match self.requests.propose(request, permit, change).await? {
+            Ok(response) => self.changed_key(response),
+            Err(reject) => Err(handle_rejection(request, reject)),
         }
     }
 
     /// Decrypts and validates a key backup, and wraps each version under this cluster's KEK.
-    async fn opened(
+    async fn decrypt_backup(
         &self,
         lineage: &LineageKey,
         backup: &[u8],
         epoch: &KekEpoch,
     ) -> Result<RestoreKey, Error> {
         let (plain, is_of_lineage) = match backup.split_first_chunk() {
-            Some((OF_LINEAGE, body)) => {
-                (crypto::decrypt(&lineage.backup_key()?, OF_LINEAGE, body), true)
+            Some((LINEAGE_HEADER, body)) => {
+                (crypto::decrypt(&lineage.backup_key()?, LINEAGE_HEADER, body), true)
             }
-            Some((FOR_RECIPIENT, body)) => (lineage.recipient()?.open(FOR_RECIPIENT, body), false),
+            Some((RECIPIENT_HEADER, body)) => {
+                (lineage.recipient()?.open(RECIPIENT_HEADER, body), false)
+            }
             Some(_) | None => return Err(Error::Cryptographic),
         };
         let read = plain.ok().and_then(|plain| plain.expose(parse));
-        let (Contents { key, usage, versions: all }, materials) =
+        let (BackupContents { key, usage, versions: all }, materials) =
             read.ok_or(Error::Cryptographic)?;
         self.check_draft(key.algorithm)?;
         self.local.read(|view| {
-            check::rotation(view, key.rotation.map(|it| it.period), &model::LifePatch::default())
+            check::rotation(
+                view,
+                key.rotation.map(|it| it.period),
+                &model::LifecyclePatch::default(),
+            )
         })?;
         let mut versions = Vec::with_capacity(all.len());
         for ((mut held, usage, _), material) in all.into_iter().zip(materials) {
@@ -206,8 +218,8 @@ impl Keys {
                 if let Some(imported) = &mut held.imported {
                     imported.fingerprint = lineage.fingerprint(key.id, &material)?;
                 }
-                let bound = Bound::of(self.local.lineage(), &key, held.version);
-                held.wrapped = Some(self.unwrapper.wrap(epoch, &bound, material).await?);
+                let binding = KeyBinding::for_version(self.local.lineage(), &key, held.version);
+                held.wrapped = Some(self.unwrapper.wrap(epoch, &binding, material).await?);
             }
             versions.push((held, usage));
         }
@@ -217,9 +229,9 @@ impl Keys {
 
 /// Parses a decrypted backup. Anyone can encrypt to the recipient key, so the contents are
 /// validated like a caller's request.
-fn parse(plain: &[u8]) -> Option<(Contents, Vec<Option<Material>>)> {
-    let (contents, mut rest): (Contents, _) = trust::decode_first(plain).ok()?;
-    let Contents { key, versions, .. } = &contents;
+fn parse(plain: &[u8]) -> Option<(BackupContents, Vec<Option<Material>>)> {
+    let (contents, mut rest): (BackupContents, _) = trust::decode_first(plain).ok()?;
+    let BackupContents { key, versions, .. } = &contents;
     let phases = versions.iter().map(|(held, ..)| &held.phase).chain([&key.life.phase]);
     let reasons: Vec<_> = phases.filter_map(|phase| Some(&phase.compromise()?.reason)).collect();
     let is_label = |(name, value): (&Label, &Label)| {
@@ -250,12 +262,12 @@ fn parse(plain: &[u8]) -> Option<(Contents, Vec<Option<Material>>)> {
 
 /// Checks the permission to create the key or, if it exists, to import into it, so that a restore
 /// cannot bypass those policies.
-fn permit_restored(sight: &Sight<'_>, key: &Key) -> Result<(), Error> {
-    if sight.key(&key.name)?.is_some_and(|present| present.id == key.id) {
+fn authorize_restore(authz: &AuthorizationContext<'_>, key: &Key) -> Result<(), Error> {
+    if authz.key(&key.name)?.is_some_and(|present| present.id == key.id) {
         let scope = Scope::Key(key.namespace.clone(), key.name.clone());
-        return sight.permit(Right::ImportKey, &scope, sight.context());
+        return authz.require(Right::ImportKey, &scope, authz.policy_context());
     }
     let making = Some((key.algorithm, key.purpose, key.traits.export));
     let scope = Scope::Namespace(key.namespace.clone());
-    sight.permit(Right::CreateKey, &scope, Context { making, ..sight.context() })
+    authz.require(Right::CreateKey, &scope, Context { new_key: making, ..authz.policy_context() })
 }

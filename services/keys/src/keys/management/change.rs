@@ -2,61 +2,62 @@
 //! the HSM is down.
 
 use model::{
-    AcceptExposure, AmendKey, Asks, CancelKeyDestruction, CancelVersionDestruction, Change,
-    DisableKey, DisableVersion, EnableKey, EnableVersion, KeyChange, KeyPatch, LifePatch, Receipt,
-    Reject, ScheduleKeyDestruction, ScheduleVersionDestruction, SetPrimary, Step, TakeStep, Target,
-    UpdateKey, view,
+    AcceptExposure, AmendKey, CancelKeyDestruction, CancelVersionDestruction, Change, DisableKey,
+    DisableVersion, EnableKey, EnableVersion, KeyChange, KeyChangeTarget, KeyPatch, LifecyclePatch,
+    LifecycleStep, Receipt, Reject, ScheduleKeyDestruction, ScheduleVersionDestruction, SetPrimary,
+    TakeStep, TypedChange, UpdateKey, view,
 };
 use model_types::limits::REASON_MAX;
 use model_types::text::is_plain_line;
 use model_types::{KeyName, Operation, Span, Time, Version};
-use pipeline::{ChangeKeys, Changed, Error, Invocation, Sight};
+use pipeline::{AuthorizationContext, ChangeKeys, ChangeResponse, Error, RequestContext};
 use serde::{Deserialize, Serialize};
 
-use crate::keys::{Keys, SeenKey, SeenVersion, check, named};
+use crate::keys::{KeyDetails, KeyService, VersionDetails, check, load_key};
 
 /// A caller's report that a key or key version is compromised.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-pub struct Report {
+pub struct CompromiseReport {
     pub reason: String,
     pub occurred_at: Option<Time>,
 }
 
-impl Report {
-    pub fn step(&self) -> Step {
-        Step::Compromise { occurred_at: self.occurred_at, reason: self.reason.clone() }
+impl CompromiseReport {
+    pub fn step(&self) -> LifecycleStep {
+        LifecycleStep::Compromise { occurred_at: self.occurred_at, reason: self.reason.clone() }
     }
 }
 
 /// Wraps any key change so that it can be proposed with an untyped result.
-pub(crate) struct Any(pub(crate) KeyChange);
+pub(crate) struct AnyKeyChange(pub(crate) KeyChange);
 
-impl Asks for Any {
+impl TypedChange for AnyKeyChange {
     type Group = KeyChange;
     type Receipt = Receipt;
 }
 
-impl From<Any> for Change {
-    fn from(Any(change): Any) -> Self {
+impl From<AnyKeyChange> for Change {
+    fn from(AnyKeyChange(change): AnyKeyChange) -> Self {
         change.into()
     }
 }
 
-impl Keys {
+impl KeyService {
     pub async fn update_key(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         patch: &KeyPatch,
-        life: LifePatch,
-    ) -> Result<Changed<SeenKey>, Error> {
+        life: LifecyclePatch,
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
         if let Some(description) = &patch.description {
             check::description(description)?;
         }
         check::labels(patch.labels.len())?;
-        let look =
-            |sight: &Sight<'_>| check::rotation(sight, patch.rotation_period.flatten(), &life);
+        let read = |authz: &AuthorizationContext<'_>| {
+            check::rotation(authz, patch.rotation_period.flatten(), &life)
+        };
         let change = |target| {
             let patch = patch.clone();
             // Use the older command where possible, so that this also works before the state format
@@ -67,117 +68,125 @@ impl Keys {
                 AmendKey { target, patch, life }.into()
             }
         };
-        self.changed_key(read(self.change(invocation, name, &look, &change).await?)?)
+        self.changed_key(typed_response(self.commit_change(request, name, &read, &change).await?)?)
     }
 
     /// Records that the key's owner accepts the risk from all HSM losses, restores and recoveries
     /// so far, and keeps using the key.
     pub async fn accept_exposure(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         reason: &str,
-    ) -> Result<Changed<SeenKey>, Error> {
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
         check_reason(reason)?;
         let change = |target| AcceptExposure { target, reason: reason.to_owned() }.into();
-        self.changed_key(read(self.change(invocation, name, &|_| Ok(()), &change).await?)?)
+        self.changed_key(typed_response(
+            self.commit_change(request, name, &|_| Ok(()), &change).await?,
+        )?)
     }
 
     pub async fn set_primary(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         version: Version,
-    ) -> Result<Changed<SeenKey>, Error> {
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
         let change = |target| SetPrimary { target, version }.into();
-        self.changed_key(read(self.change(invocation, name, &|_| Ok(()), &change).await?)?)
+        self.changed_key(typed_response(
+            self.commit_change(request, name, &|_| Ok(()), &change).await?,
+        )?)
     }
 
     /// Moves a key to another lifecycle state.
-    pub async fn step_key(
+    pub async fn transition_key(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
-        step: Step,
-    ) -> Result<Changed<SeenKey>, Error> {
-        self.changed_key(read(self.step(invocation, name, None, step).await?)?)
+        step: LifecycleStep,
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        self.changed_key(typed_response(self.transition(request, name, None, step).await?)?)
     }
 
     /// Moves one key version to another lifecycle state.
-    pub async fn step_version(
+    pub async fn transition_version(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         version: Version,
-        step: Step,
-    ) -> Result<Changed<SeenVersion>, Error> {
-        self.changed_version(read(self.step(invocation, name, Some(version), step).await?)?)
+        step: LifecycleStep,
+    ) -> Result<ChangeResponse<VersionDetails>, Error> {
+        self.changed_version(typed_response(
+            self.transition(request, name, Some(version), step).await?,
+        )?)
     }
 
-    async fn step(
+    async fn transition(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         version: Option<Version>,
-        step: Step,
-    ) -> Result<Changed<Receipt>, Error> {
-        if let Step::Compromise { reason, .. } = &step {
+        step: LifecycleStep,
+    ) -> Result<ChangeResponse<Receipt>, Error> {
+        if let LifecycleStep::Compromise { reason, .. } = &step {
             check_reason(reason)?;
         }
         let change = |target| match (&step, version) {
-            (Step::Enable, None) => EnableKey { target }.into(),
-            (Step::Disable, None) => DisableKey { target }.into(),
-            (Step::CancelDestruction, None) => CancelKeyDestruction { target }.into(),
-            (Step::Enable, Some(version)) => EnableVersion { target, version }.into(),
-            (Step::Disable, Some(version)) => DisableVersion { target, version }.into(),
-            (Step::CancelDestruction, Some(version)) => {
+            (LifecycleStep::Enable, None) => EnableKey { target }.into(),
+            (LifecycleStep::Disable, None) => DisableKey { target }.into(),
+            (LifecycleStep::CancelDestruction, None) => CancelKeyDestruction { target }.into(),
+            (LifecycleStep::Enable, Some(version)) => EnableVersion { target, version }.into(),
+            (LifecycleStep::Disable, Some(version)) => DisableVersion { target, version }.into(),
+            (LifecycleStep::CancelDestruction, Some(version)) => {
                 CancelVersionDestruction { target, version }.into()
             }
             (step, version) => TakeStep { target, version, step: step.clone() }.into(),
         };
-        self.change(invocation, name, &|_| Ok(()), &change).await
+        self.commit_change(request, name, &|_| Ok(()), &change).await
     }
 
     pub async fn schedule_key_destruction(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         after: Option<Span>,
         is_forced: bool,
-    ) -> Result<Changed<SeenKey>, Error> {
-        let look = |sight: &Sight<'_>| {
-            if is_forced { Ok(()) } else { check_unused(sight, name, None) }
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            if is_forced { Ok(()) } else { check_unused(authz, name, None) }
         };
         let change = |target| ScheduleKeyDestruction { target, after }.into();
-        self.changed_key(read(self.change(invocation, name, &look, &change).await?)?)
+        self.changed_key(typed_response(self.commit_change(request, name, &read, &change).await?)?)
     }
 
     pub async fn schedule_version_destruction(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         (name, version): (&KeyName, Version),
         after: Option<Span>,
         is_forced: bool,
-    ) -> Result<Changed<SeenVersion>, Error> {
-        let look = |sight: &Sight<'_>| {
-            if is_forced { Ok(()) } else { check_unused(sight, name, Some(version)) }
+    ) -> Result<ChangeResponse<VersionDetails>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            if is_forced { Ok(()) } else { check_unused(authz, name, Some(version)) }
         };
         let change = |target| ScheduleVersionDestruction { target, version, after }.into();
-        self.changed_version(read(self.change(invocation, name, &look, &change).await?)?)
+        self.changed_version(typed_response(
+            self.commit_change(request, name, &read, &change).await?,
+        )?)
     }
 
-    pub(crate) async fn change(
+    pub(crate) async fn commit_change(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
-        look: &(dyn Fn(&Sight<'_>) -> Result<(), Error> + Sync),
-        change: &(dyn Fn(Target) -> KeyChange + Sync),
-    ) -> Result<Changed<Receipt>, Error> {
-        let (permit, _) = self.requests.decide::<ChangeKeys, _>(invocation, look).await?;
-        let change = Any(change(target(invocation, name)));
-        match self.requests.propose(invocation, permit, change).await? {
-            Err(reject) => Err(handle_rejection(invocation, reject)),
-            Ok(done) => Ok(done),
+        read: &(dyn Fn(&AuthorizationContext<'_>) -> Result<(), Error> + Sync),
+        change: &(dyn Fn(KeyChangeTarget) -> KeyChange + Sync),
+    ) -> Result<ChangeResponse<Receipt>, Error> {
+        let (permit, _) = self.requests.decide::<ChangeKeys, _>(request, read).await?;
+        let change = AnyKeyChange(change(target(request, name)));
+        match self.requests.propose(request, permit, change).await? {
+            Err(reject) => Err(handle_rejection(request, reject)),
+            Ok(response) => Ok(response),
         }
     }
 }
@@ -192,17 +201,21 @@ fn check_reason(reason: &str) -> Result<(), Error> {
 
 /// Rejects the destruction of a recently used key. This only guards against mistakes, so a use
 /// between this check and the commit is tolerated.
-fn check_unused(sight: &Sight<'_>, name: &KeyName, version: Option<Version>) -> Result<(), Error> {
-    let key = named(sight, name)?;
-    let of_cluster = view::key_settings(sight)?.destruction_unused_for;
+fn check_unused(
+    authz: &AuthorizationContext<'_>,
+    name: &KeyName,
+    version: Option<Version>,
+) -> Result<(), Error> {
+    let key = load_key(authz, name)?;
+    let of_cluster = view::key_settings(authz)?.destruction_unused_for;
     let usage = match version {
-        Some(version) => view::usage(sight, key.id, version)?,
-        None => view::key_usage(sight, key.id)?,
+        Some(version) => view::usage(authz, key.id, version)?,
+        None => view::key_usage(authz, key.id)?,
     };
     match usage.last.zip(key.life.destruction_unused_for.max(of_cluster)) {
         Some((last, unused))
-            if last.plus(unused) > sight.now()
-                && key.state.word().allows(Operation::ScheduleDestruction) =>
+            if last.plus(unused) > authz.now()
+                && key.state.kind().allows(Operation::ScheduleDestruction) =>
         {
             Err(Error::InUse { last_used_at: last })
         }
@@ -210,28 +223,30 @@ fn check_unused(sight: &Sight<'_>, name: &KeyName, version: Option<Version>) -> 
     }
 }
 
-pub(crate) fn read<T: model::ReceiptOf>(done: Changed<Receipt>) -> Result<Changed<T>, Error> {
-    done.try_map(|receipt| {
+pub(crate) fn typed_response<T: model::ReceiptOf>(
+    response: ChangeResponse<Receipt>,
+) -> Result<ChangeResponse<T>, Error> {
+    response.try_map(|receipt| {
         T::read(receipt)
             .map_err(|_| Error::Internal("the receipt belongs to another kind of change".into()))
     })
 }
 
-pub(crate) fn target(invocation: &Invocation, name: &KeyName) -> Target {
-    Target {
-        namespace: invocation.namespace.clone(),
+pub(crate) fn target(request: &RequestContext, name: &KeyName) -> KeyChangeTarget {
+    KeyChangeTarget {
+        namespace: request.namespace.clone(),
         name: name.clone(),
-        revision: invocation.expected_revision(),
+        revision: request.expected_revision(),
     }
 }
 
 /// Converts a rejected key change into an error. Asks for a retry if the change only lost a race with
 /// a new key version, a new KEK epoch, or a revision that the caller's precondition also accepts.
-pub(crate) fn handle_rejection(invocation: &mut Invocation, reject: Reject) -> Error {
+pub(crate) fn handle_rejection(request: &mut RequestContext, reject: Reject) -> Error {
     if let Reject::RevisionMismatch { current } = reject {
-        invocation.revision_mismatch(current)
+        request.revision_mismatch(current)
     } else if matches!(reject, Reject::StaleEpoch { .. } | Reject::StaleVersion { .. }) {
-        invocation.retry_or(reject.into())
+        request.retry_or(reject.into())
     } else {
         reject.into()
     }

@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use model::{CreateKey, CreateKeyWith, LifePatch, Traits, Wrapped};
+use model::{CreateKey, CreateKeyWith, KeyTraits, LifecyclePatch, WrappedMaterial};
 use model_types::{Algorithm, KeyId, KeyName, Label, Namespace, Purpose, Span, Version};
-use pipeline::{ChangeKeys, Changed, Error, Invocation, Sight, active_epoch};
+use pipeline::{
+    AuthorizationContext, ChangeKeys, ChangeResponse, Error, RequestContext, active_epoch,
+};
 use serde::{Deserialize, Serialize};
-use wrapping::Bound;
+use wrapping::KeyBinding;
 
 use super::change::handle_rejection;
-use crate::keys::{Keys, SeenKey, check};
+use crate::keys::{KeyDetails, KeyService, check};
 
 /// The parameters of a key to create.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -21,10 +23,10 @@ pub struct NewKey {
     pub description: String,
     pub labels: BTreeMap<Label, Label>,
     pub rotation_period: Option<Span>,
-    pub traits: Traits,
+    pub traits: KeyTraits,
     pub deletion_protection: bool,
-    #[serde(default, skip_serializing_if = "LifePatch::is_empty")]
-    pub life: LifePatch,
+    #[serde(default, skip_serializing_if = "LifecyclePatch::is_empty")]
+    pub life: LifecyclePatch,
 }
 
 impl NewKey {
@@ -38,46 +40,45 @@ impl NewKey {
             description: String::new(),
             labels: BTreeMap::new(),
             rotation_period: None,
-            traits: Traits::default(),
+            traits: KeyTraits::default(),
             deletion_protection,
-            life: LifePatch::default(),
+            life: LifecyclePatch::default(),
         }
     }
 }
 
-impl Keys {
+impl KeyService {
     pub async fn create_key(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         new: &NewKey,
-    ) -> Result<Changed<SeenKey>, Error> {
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
         check::description(&new.description)?;
         check::labels(new.labels.len())?;
         check::purpose(new.algorithm, new.purpose)?;
-        let look = |sight: &Sight<'_>| {
-            check::rotation(sight, new.rotation_period, &new.life)?;
-            check::draft(sight, new.algorithm)?;
-            active_epoch(sight)
+        let read = |authz: &AuthorizationContext<'_>| {
+            check::rotation(authz, new.rotation_period, &new.life)?;
+            check::draft(authz, new.algorithm)?;
+            active_epoch(authz)
         };
-        let (permit, epoch) =
-            self.requests.decide_change::<ChangeKeys, _>(invocation, look).await?;
-        let id = KeyId(self.local.seams().id()?);
-        let is_made = !invocation.dry_run && !new.traits.is_imported();
-        let key = self.made(&invocation.namespace, id, new, &epoch, is_made).await?;
+        let (permit, epoch) = self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
+        let id = KeyId(self.local.environment().random_id()?);
+        let has_material = !request.dry_run && !new.traits.is_imported();
+        let key = self.build_key(&request.namespace, id, new, &epoch, has_material).await?;
         // Use the older command where possible, so that this also works before the state format is
         // upgraded.
         let proposed = if new.life.is_empty() {
-            self.requests.propose(invocation, permit, key).await?
+            self.requests.propose(request, permit, key).await?
         } else {
-            self.requests.propose(invocation, permit, CreateKeyWith { key, life: new.life }).await?
+            self.requests.propose(request, permit, CreateKeyWith { key, life: new.life }).await?
         };
         match proposed {
-            Ok(done) => self.changed_key(done),
-            Err(reject) => Err(handle_rejection(invocation, reject)),
+            Ok(response) => self.changed_key(response),
+            Err(reject) => Err(handle_rejection(request, reject)),
         }
     }
 
-    pub(crate) async fn made(
+    pub(crate) async fn build_key(
         &self,
         namespace: &Namespace,
         id: KeyId,
@@ -88,10 +89,10 @@ impl Keys {
         let NewKey { algorithm, purpose, traits, rotation_period, deletion_protection, .. } = *new;
         let wrapped = if has_material {
             let (lineage, version) = (self.local.lineage(), Version::FIRST);
-            let bound = Bound { lineage, key: id, version, algorithm, purpose, traits };
-            self.unwrapper.make(epoch, &bound).await?
+            let binding = KeyBinding { lineage, key: id, version, algorithm, purpose, traits };
+            self.unwrapper.generate_wrapped(epoch, &binding).await?
         } else {
-            Wrapped { epoch: epoch.epoch, blob: Vec::new() }
+            WrappedMaterial { epoch: epoch.epoch, blob: Vec::new() }
         };
         Ok(CreateKey {
             namespace: namespace.clone(),

@@ -1,17 +1,19 @@
 //! Bring your own key: the caller encrypts key material to a single-use import key of the cluster.
 
 use crypto::key::Key as Material;
-use model::{BeginImport, ImportMaterial, Imported, KekEpoch, Key, Wrapped, view};
+use model::{BeginImport, ImportMaterial, ImportMetadata, KekEpoch, Key, WrappedMaterial, view};
 use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose, Scheme, Time, Version};
-use pipeline::{ChangeKeys, Changed, Error, Invocation, Sight, active_epoch};
+use pipeline::{
+    AuthorizationContext, ChangeKeys, ChangeResponse, Error, RequestContext, active_epoch,
+};
 use serde::{Deserialize, Serialize};
-use wrapping::Bound;
+use wrapping::KeyBinding;
 
 use super::change::{handle_rejection, target};
-use crate::keys::{Keys, NewKey, SeenKey, named};
+use crate::keys::{KeyDetails, KeyService, NewKey, load_key};
 
 /// How many key versions are read at a time when searching for a matching fingerprint.
-const VERSIONS_AT_ONCE: usize = 256;
+const VERSION_BATCH_SIZE: usize = 256;
 
 /// What a caller needs to encrypt key material for import.
 #[derive(Debug, Deserialize, Serialize)]
@@ -33,39 +35,43 @@ pub struct ImportItem {
     pub is_new_version: bool,
 }
 
-impl Keys {
+impl KeyService {
     pub async fn import_parameters(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         scheme: Scheme,
-    ) -> Result<Changed<ImportParameters>, Error> {
+    ) -> Result<ChangeResponse<ImportParameters>, Error> {
         if !Scheme::IMPORT.contains(&scheme) {
             let why = "`scheme` must be hpke-x25519, rsa-oaep-sha256 or rsa-aes-kwp";
             return Err(Error::invalid_field("scheme", why));
         }
         let algorithm =
             if scheme == Scheme::HpkeX25519 { Algorithm::X25519 } else { Algorithm::Rsa3072 };
-        let look = |sight: &Sight<'_>| Ok((external(sight, name)?, active_epoch(sight)?));
+        let read = |authz: &AuthorizationContext<'_>| {
+            Ok((load_external_key(authz, name)?, active_epoch(authz)?))
+        };
         let (permit, (key, epoch)) =
-            self.requests.decide_change::<ChangeKeys, _>(invocation, look).await?;
-        let id = KeyId(self.local.seams().id()?);
+            self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
+        let id = KeyId(self.local.environment().random_id()?);
         let plain = NewKey::plain(Key::import_key_name(key.id, id), algorithm, Purpose::Wrap);
         let new = NewKey { description: scheme.to_string(), ..plain };
         let import_key =
-            self.made(&Namespace::system(), id, &new, &epoch, !invocation.dry_run).await?;
-        let change = BeginImport { target: target(invocation, name), import_key };
-        match self.requests.propose(invocation, permit, change).await? {
+            self.build_key(&Namespace::system(), id, &new, &epoch, !request.dry_run).await?;
+        let change = BeginImport { target: target(request, name), import_key };
+        match self.requests.propose(request, permit, change).await? {
             // Omit the revision: it belongs to the internal import key, not to the caller's key.
-            Ok(done) => Changed { revision: None, ..done }.try_map(|it| self.parameters(&it)),
-            Err(reject) => Err(handle_rejection(invocation, reject)),
+            Ok(response) => {
+                ChangeResponse { revision: None, ..response }.try_map(|it| self.parameters(&it))
+            }
+            Err(reject) => Err(handle_rejection(request, reject)),
         }
     }
 
     fn parameters(&self, import_key: &Key) -> Result<ImportParameters, Error> {
         let Key { id, algorithm, primary, .. } = *import_key;
-        let held = self.local.read(|view| view::version(view, id, primary))?;
-        let wrapped = held.and_then(|held| held.wrapped);
+        let stored = self.local.read(|view| view::version(view, id, primary))?;
+        let wrapped = stored.and_then(|stored| stored.wrapped);
         let wrapped = wrapped.ok_or_else(|| Error::AlreadyDone { id: id.to_string() })?;
         let public = wrapping::public_key(algorithm, &wrapped)?;
         Ok(ImportParameters {
@@ -83,59 +89,63 @@ impl Keys {
 
     pub async fn import(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         item: &ImportItem,
-    ) -> Result<Changed<SeenKey>, Error> {
-        let look = |sight: &Sight<'_>| {
-            let key = external(sight, name)?;
-            let import_key = view::import_key(sight, key.id, item.id, sight.now())?;
-            Ok((key, import_key, active_epoch(sight)?))
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let key = load_external_key(authz, name)?;
+            let import_key = view::import_key(authz, key.id, item.id, authz.now())?;
+            Ok((key, import_key, active_epoch(authz)?))
         };
-        let (permit, seen) = self.requests.decide::<ChangeKeys, _>(invocation, look).await?;
+        let (permit, seen) = self.requests.decide::<ChangeKeys, _>(request, read).await?;
         let (key, import_key, epoch) = seen.value;
         let (version, fingerprint, wrapped) = match import_key {
-            Some(import_key) => self.brought(invocation, item, (&key, &import_key), &epoch).await?,
+            Some(import_key) => {
+                self.rewrap_imported(request, item, (&key, &import_key), &epoch).await?
+            }
             // The import key is gone. Propose anyway: if this is a retry of the request that
             // consumed it, the state machine replays the response, and otherwise rejects the
             // change.
-            None => (key.primary, [0; 32], Wrapped { epoch: epoch.epoch, blob: Vec::new() }),
+            None => {
+                (key.primary, [0; 32], WrappedMaterial { epoch: epoch.epoch, blob: Vec::new() })
+            }
         };
         let change = ImportMaterial {
-            target: target(invocation, name),
+            target: target(request, name),
             import_key: item.id,
             version,
             wrapped,
-            imported: Imported { fingerprint, expires_at: item.expires_at },
+            imported: ImportMetadata { fingerprint, expires_at: item.expires_at },
         };
-        match self.requests.propose(invocation, permit, change).await? {
-            Ok(done) => self.changed_key(done),
-            Err(reject) => Err(handle_rejection(invocation, reject)),
+        match self.requests.propose(request, permit, change).await? {
+            Ok(response) => self.changed_key(response),
+            Err(reject) => Err(handle_rejection(request, reject)),
         }
     }
 
     /// Decrypts and validates imported key material, and wraps it for the key version that it
     /// belongs to.
-    async fn brought(
+    async fn rewrap_imported(
         &self,
-        invocation: &Invocation,
+        request: &RequestContext,
         item: &ImportItem,
         (key, import_key): (&Key, &Key),
         epoch: &KekEpoch,
-    ) -> Result<(Version, [u8; 32], Wrapped), Error> {
-        let opener = self.open_own(import_key).await?;
+    ) -> Result<(Version, [u8; 32], WrappedMaterial), Error> {
+        let opener = self.unwrap_system_key(import_key).await?;
         let opened = opener.unwrap(scheme_of(import_key)?, &info(import_key), &item.sealed);
         let material = opened.and_then(|opened| Material::import(key.algorithm, &opened));
         let material = material.map_err(|_| Error::Cryptographic)?;
         let fingerprint =
-            self.lineage_key(invocation.deadline).await?.fingerprint(key.id, &material)?;
+            self.lineage_key(request.deadline).await?.fingerprint(key.id, &material)?;
         let version = match self.version_for(key, fingerprint)? {
             Some((version, is_same)) if !(is_same && item.is_new_version) => version,
             Some(_) | None if item.is_new_version => key.latest().next(),
             Some(_) | None => return Err(Error::Cryptographic),
         };
-        let bound = Bound::of(self.local.lineage(), key, version);
-        Ok((version, fingerprint, self.unwrapper.wrap(epoch, &bound, material).await?))
+        let binding = KeyBinding::for_version(self.local.lineage(), key, version);
+        Ok((version, fingerprint, self.unwrapper.wrap(epoch, &binding, material).await?))
     }
 
     /// Finds the newest key version that had the same material (`true`) or has never had any
@@ -148,16 +158,16 @@ impl Keys {
         let (mut after, mut found) = (None, None);
         loop {
             let page =
-                self.local.read(|view| view::versions(view, key.id, after, VERSIONS_AT_ONCE))?;
+                self.local.read(|view| view::versions(view, key.id, after, VERSION_BATCH_SIZE))?;
             let Some(last) = page.last() else { return Ok(found) };
             after = Some(last.version);
-            for held in page {
-                match held.imported {
+            for stored in page {
+                match stored.imported {
                     Some(imported) if imported.fingerprint == fingerprint => {
-                        found = Some((held.version, true));
+                        found = Some((stored.version, true));
                     }
-                    None if held.state.destroyed_at().is_none() => {
-                        found = Some((held.version, false));
+                    None if stored.state.destroyed_at().is_none() => {
+                        found = Some((stored.version, false));
                     }
                     Some(_) | None => {}
                 }
@@ -166,8 +176,8 @@ impl Keys {
     }
 }
 
-fn external(sight: &Sight<'_>, name: &KeyName) -> Result<Key, Error> {
-    let key = named(sight, name)?;
+fn load_external_key(authz: &AuthorizationContext<'_>, name: &KeyName) -> Result<Key, Error> {
+    let key = load_key(authz, name)?;
     if key.traits.is_imported() {
         return Ok(key);
     }

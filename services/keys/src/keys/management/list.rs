@@ -3,74 +3,76 @@
 
 use model::{Records, view};
 use model_types::{KeyOrder, Namespace, Time};
-use pipeline::{Error, Invocation, Page, ReadKeys, Seen, Sight};
+use pipeline::{AuthorizationContext, Error, Page, ReadKeys, ReadResponse, RequestContext};
 
-use super::read::foreign_token;
-use crate::index::{KeyFilter, Place};
-use crate::keys::{Keys, SeenKey};
+use super::read::invalid_page_token;
+use crate::index::{KeyFilter, ListPosition};
+use crate::keys::{KeyDetails, KeyService};
 
 /// How many keys are scanned for one page before falling back to the in-memory index.
-const LOOKED_AT: usize = 2_000;
+const SCAN_LIMIT: usize = 2_000;
 
-type Listed = (Vec<SeenKey>, Option<String>);
+type KeyPage = (Vec<KeyDetails>, Option<String>);
 
-impl Keys {
+impl KeyService {
     /// Returns a page of keys and the token for the next page. A page may be short even though more
     /// keys follow.
-    pub async fn keys(
+    pub async fn list_keys(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         filter: &KeyFilter,
         page: &Page,
-    ) -> Result<Seen<Listed>, Error> {
-        let namespace = &invocation.namespace.clone();
-        let after = page.after.as_deref().map(|token| place(filter.order, token)).transpose()?;
-        let look = |sight: &Sight<'_>| {
+    ) -> Result<ReadResponse<KeyPage>, Error> {
+        let namespace = &request.namespace.clone();
+        let after =
+            page.after.as_deref().map(|token| parse_page_token(filter.order, token)).transpose()?;
+        let read = |authz: &AuthorizationContext<'_>| {
             let found = if filter.order == KeyOrder::Name {
-                by_name(sight, namespace, filter, page)?
+                scan_by_name(authz, namespace, filter, page)?
             } else {
                 None
             };
-            Ok((found, sight.now()))
+            Ok((found, authz.now()))
         };
-        let Seen { value: (found, now), index } =
-            self.requests.read::<ReadKeys, _>(invocation, look).await?;
+        let ReadResponse { value: (found, now), index } =
+            self.requests.read::<ReadKeys, _>(request, read).await?;
         if let Some(value) = found {
-            return Ok(Seen { value, index });
+            return Ok(ReadResponse { value, index });
         }
-        let asked = (namespace.clone(), filter.clone(), after, page.size + 1);
+        let query = (namespace.clone(), filter.clone(), after, page.size + 1);
         let (keys, local) = (self.index.clone(), self.local.clone());
         let found = tokio::task::spawn_blocking(move || {
-            let (namespace, filter, after, limit) = asked;
+            let (namespace, filter, after, limit) = query;
             keys.find(&local, &namespace, &filter, after.as_ref(), limit)
         });
-        let places = found.await.map_err(|error| Error::Internal(error.to_string()))??;
-        let value =
-            self.local.read(|view| at_places(view, namespace, filter, &places, page.size, now))?;
-        Ok(Seen { value, index })
+        let positions = found.await.map_err(|error| Error::Internal(error.to_string()))??;
+        let value = self
+            .local
+            .read(|view| load_page(view, namespace, filter, &positions, page.size, now))?;
+        Ok(ReadResponse { value, index })
     }
 }
 
 /// Fills a page by scanning the state in name order. Returns `None` if too few keys match within
 /// the scan limit.
-fn by_name(
-    sight: &Sight<'_>,
+fn scan_by_name(
+    authz: &AuthorizationContext<'_>,
     namespace: &Namespace,
     filter: &KeyFilter,
     page: &Page,
-) -> Result<Option<Listed>, Error> {
+) -> Result<Option<KeyPage>, Error> {
     let (mut found, mut after) = (Vec::new(), page.after.clone());
-    for _ in 0..LOOKED_AT.div_ceil(page.size + 1) {
-        let chunk = view::keys(sight, namespace, after.as_deref(), page.size + 1)?;
+    for _ in 0..SCAN_LIMIT.div_ceil(page.size + 1) {
+        let chunk = view::keys(authz, namespace, after.as_deref(), page.size + 1)?;
         let is_last = chunk.len() <= page.size;
         for key in chunk {
             if found.len() == page.size {
                 return Ok(Some((found, after)));
             }
             after = Some(key.name.to_string());
-            let key = key.at(sight.now());
-            if filter.fits(&key) {
-                found.push(SeenKey::of(sight, key)?);
+            let key = key.as_of(authz.now());
+            if filter.matches(&key) {
+                found.push(KeyDetails::load(authz, key)?);
             }
         }
         if is_last {
@@ -81,23 +83,23 @@ fn by_name(
 }
 
 /// Reads the keys that the index found from the state, and applies the filter to them again.
-fn at_places(
+fn load_page(
     records: &impl Records,
     namespace: &Namespace,
     filter: &KeyFilter,
-    places: &[Place],
+    positions: &[ListPosition],
     size: usize,
     now: Time,
-) -> Result<Listed, Error> {
+) -> Result<KeyPage, Error> {
     let mut found = Vec::new();
-    for (_, name) in places.iter().take(size) {
-        let key = view::key(records, namespace, name)?.map(|key| key.at(now));
-        if let Some(key) = key.filter(|key| filter.fits(key)) {
-            found.push(SeenKey::of(records, key)?);
+    for (_, name) in positions.iter().take(size) {
+        let key = view::key(records, namespace, name)?.map(|key| key.as_of(now));
+        if let Some(key) = key.filter(|key| filter.matches(key)) {
+            found.push(KeyDetails::load(records, key)?);
         }
     }
-    let last = (places.len() > size).then(|| &places[size - 1]);
-    let token = |(rank, name): &Place| match filter.order {
+    let last = (positions.len() > size).then(|| &positions[size - 1]);
+    let token = |(rank, name): &ListPosition| match filter.order {
         KeyOrder::Name => name.clone(),
         order @ (KeyOrder::Created | KeyOrder::LastUsed | KeyOrder::NextRotation) => {
             format!("{order} {rank} {name}")
@@ -106,12 +108,12 @@ fn at_places(
     Ok((found, last.map(token)))
 }
 
-fn place(order: KeyOrder, token: &str) -> Result<Place, Error> {
+fn parse_page_token(order: KeyOrder, token: &str) -> Result<ListPosition, Error> {
     match token.split(' ').collect::<Vec<_>>()[..] {
         [name] if order == KeyOrder::Name => Ok((0, name.into())),
         [of, rank, name] if of == order.as_str() => {
-            Ok((rank.parse().map_err(|_| foreign_token())?, name.into()))
+            Ok((rank.parse().map_err(|_| invalid_page_token())?, name.into()))
         }
-        _ => Err(foreign_token()),
+        _ => Err(invalid_page_token()),
     }
 }

@@ -2,18 +2,20 @@
 
 use std::time::Duration;
 
-use model::{Key, KeyState, RotateKey, STAGING_FORMAT, SetPrimary, StageVersion, Target, view};
+use model::{
+    Key, KeyChangeTarget, KeyState, RotateKey, STAGING_FORMAT, SetPrimary, StageVersion, view,
+};
 use model_types::{KeyId, Span, Time, Version};
 use pipeline::{Error, ScheduledRotation, active_epoch};
 use tokio::time::Instant;
 
 use crate::cache;
-use crate::keys::Keys;
+use crate::keys::KeyService;
 
-const LOOK: Duration = Duration::from_millis(250);
-const LIMIT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How many due rotations are read from the state at a time.
-const AT_ONCE: usize = 16;
+const ROTATION_BATCH_SIZE: usize = 16;
 /// How long before a scheduled rotation a key in the JWKS gets its next version. This is twice the time
 /// for which verifiers may cache the set.
 const STAGING_LEAD: Span = Span(10 * 60_000);
@@ -21,23 +23,23 @@ const STAGING_INTERVAL: Span = Span(30_000);
 /// How many upcoming rotations are scanned for keys that are published in a JWKS.
 const UPCOMING_MAX: usize = 10_000;
 
-impl Keys {
+impl KeyService {
     /// Runs the key service's background tasks. Dropping the future wipes the cache of unwrapped
     /// keys.
-    pub async fn keep(self) {
-        let guard = cache::guard(&self.cache, &self.local, &self.unwrapper);
-        tokio::join!(guard, self.lead(), self.index.keep());
+    pub async fn run_maintenance(self) {
+        let guard = cache::run_eviction(&self.cache, &self.local, &self.unwrapper);
+        tokio::join!(guard, self.run_rotations(), self.index.run_updates());
     }
 
-    async fn lead(&self) {
+    async fn run_rotations(&self) {
         let mut staged_at = Time(0);
         loop {
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
             if self.local.is_leader() && self.unwrapper.can_unwrap() {
-                if let Err(error) = self.make_lineage_key(Instant::now() + LIMIT).await {
+                if let Err(error) = self.ensure_lineage_key(Instant::now() + COMMIT_TIMEOUT).await {
                     tracing::debug!(%error, "cannot create the lineage key yet");
                 }
-                while self.rotate_what_is_due().await == AT_ONCE {}
+                while self.rotate_due_keys().await == ROTATION_BATCH_SIZE {}
                 let now = self.committable_time();
                 if now.0.abs_diff(staged_at.0) >= STAGING_INTERVAL.0 {
                     staged_at = now;
@@ -52,7 +54,7 @@ impl Keys {
     /// This node's time, capped at the latest timestamp that the state machine would accept.
     fn committable_time(&self) -> Time {
         let log_time = self.local.read(|view| view::now(view)).unwrap_or_default();
-        self.local.now().min(log_time.plus(model::MAX_JUMP))
+        self.local.now().min(log_time.plus(model::CLOCK_JUMP_MAX))
     }
 
     /// Adds the next version of each published key that rotates soon, so that it appears in the
@@ -68,7 +70,8 @@ impl Keys {
             if is_upcoming && key.is_published() && self.promotable(&key)?.is_none() {
                 let change = ScheduledRotation::Stage(StageVersion(self.rotation(&key).await?));
                 // After a conflict with another change, the next pass looks at the key again.
-                if self.system.propose_once(change, Instant::now() + LIMIT).await?.is_ok() {
+                if self.system.propose_once(change, Instant::now() + COMMIT_TIMEOUT).await?.is_ok()
+                {
                     tracing::info!(key = %id, "staged the next version");
                 }
             }
@@ -88,15 +91,17 @@ impl Keys {
 
     async fn rotation(&self, key: &Key) -> Result<RotateKey, Error> {
         let epoch = self.local.read(|view| active_epoch(view))?;
-        let wrapped = self.fresh(key, &epoch).await?;
+        let wrapped = self.generate_next_version(key, &epoch).await?;
         Ok(RotateKey { target: unchanged(key), from: key.latest(), wrapped })
     }
 
     /// Rotates one batch of keys that are due, and returns how many were rotated.
-    async fn rotate_what_is_due(&self) -> usize {
+    async fn rotate_due_keys(&self) -> usize {
         let now = self.committable_time();
-        let keys =
-            self.local.read(|view| view::rotations_due(view, now, AT_ONCE)).unwrap_or_default();
+        let keys = self
+            .local
+            .read(|view| view::rotations_due(view, now, ROTATION_BATCH_SIZE))
+            .unwrap_or_default();
         let mut rotated = 0;
         for key in keys {
             match self.rotate_due(key, now).await {
@@ -122,7 +127,7 @@ impl Keys {
             }
             None => ScheduledRotation::Rotate(self.rotation(&key).await?),
         };
-        let outcome = self.system.propose_once(change, Instant::now() + LIMIT).await?;
+        let outcome = self.system.propose_once(change, Instant::now() + COMMIT_TIMEOUT).await?;
         match &outcome {
             Ok(_) => tracing::info!(key = %id, "rotated the key on schedule"),
             Err(reject) => {
@@ -134,8 +139,8 @@ impl Keys {
 }
 
 /// A change target that matches the key only while it still has its current revision.
-fn unchanged(key: &Key) -> Target {
-    Target {
+fn unchanged(key: &Key) -> KeyChangeTarget {
+    KeyChangeTarget {
         namespace: key.namespace.clone(),
         name: key.name.clone(),
         revision: Some(key.revision),

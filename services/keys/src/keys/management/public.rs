@@ -5,11 +5,11 @@ use model_types::limits::PUBLISHED_VERSIONS_MAX;
 use model_types::{
     Algorithm, KeyName, Namespace, Operation, Purpose, Scheme, State, Time, Version,
 };
-use pipeline::{Error, Invocation, ReadKeys, Seen, Sight};
+use pipeline::{AuthorizationContext, Error, ReadKeys, ReadResponse, RequestContext};
 use serde::{Deserialize, Serialize};
 
-use crate::keys::operations::select_versions::{state_at, version_of};
-use crate::keys::{Keys, named};
+use crate::keys::operations::select_versions::{load_version, state_at};
+use crate::keys::{KeyService, load_key};
 
 /// The public key of one key version.
 #[derive(Debug, Deserialize, Serialize)]
@@ -24,23 +24,23 @@ pub struct PublicVersion {
     pub jws_scheme: Option<Scheme>,
 }
 
-impl Keys {
+impl KeyService {
     /// Returns the public key of a key version, by default the primary one.
     pub async fn public_key(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         version: Option<Version>,
-    ) -> Result<Seen<PublicVersion>, Error> {
-        let look = |sight: &Sight<'_>| {
-            let key = named(sight, name)?;
+    ) -> Result<ReadResponse<PublicVersion>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let key = load_key(authz, name)?;
             check_public(&key)?;
-            if !key.state.word().allows(Operation::ShowPublicKey) {
-                return Err(Error::of_key_state(key.state));
+            if !key.state.kind().allows(Operation::ShowPublicKey) {
+                return Err(Error::wrong_key_state(key.state));
             }
-            public(&key, &version_of(sight, &key, version.unwrap_or(key.primary))?, sight.now())
+            public(&key, &load_version(authz, &key, version.unwrap_or(key.primary))?, authz.now())
         };
-        self.requests.read::<ReadKeys, _>(invocation, look).await
+        self.requests.read::<ReadKeys, _>(request, read).await
     }
 
     /// The public keys for a namespace's unauthenticated JWKS, from the local state. Compromised
@@ -50,15 +50,15 @@ impl Keys {
             |state: State| state.allows(Operation::ShowPublicKey) && state != State::Compromised;
         let (now, mut found) = (self.local.now(), Vec::new());
         self.local.read(|view| {
-            let keys = view::published(view, namespace)?.into_iter().map(|key| key.at(now));
-            for key in keys.filter(|key| is_trusted(key.state.word())) {
+            let keys = view::published(view, namespace)?.into_iter().map(|key| key.as_of(now));
+            for key in keys.filter(|key| is_trusted(key.state.kind())) {
                 let newest = (key.decrypt_from().0..=key.latest().0).rev();
                 let newest = newest.take(PUBLISHED_VERSIONS_MAX as usize).map(Version);
                 let others = newest.filter(|version| *version != key.primary);
                 for version in [key.primary].into_iter().chain(others) {
-                    let held = view::version(view, key.id, version)?;
-                    let held = held.filter(|held| is_trusted(held.state.word()));
-                    found.extend(held.and_then(|held| public(&key, &held, now).ok()));
+                    let stored = view::version(view, key.id, version)?;
+                    let stored = stored.filter(|stored| is_trusted(stored.state.kind()));
+                    found.extend(stored.and_then(|stored| public(&key, &stored, now).ok()));
                 }
             }
             Ok(found)
@@ -73,11 +73,11 @@ pub(crate) fn check_public(key: &Key) -> Result<(), Error> {
     Err(Error::UnsupportedForKey(format!("a key of {} has no public key", key.algorithm)))
 }
 
-fn public(key: &Key, held: &KeyVersion, now: Time) -> Result<PublicVersion, Error> {
-    let (state, version) = (state_at(held, now), held.version);
-    let wrapped = held.wrapped.as_ref().filter(|_| state.allows(Operation::ShowPublicKey));
-    let refusal = || Error::wrong_version_state(version, state);
-    let raw = wrapping::public_key(key.algorithm, wrapped.ok_or_else(refusal)?)?.raw().to_vec();
+fn public(key: &Key, stored: &KeyVersion, now: Time) -> Result<PublicVersion, Error> {
+    let (state, version) = (state_at(stored, now), stored.version);
+    let wrapped = stored.wrapped.as_ref().filter(|_| state.allows(Operation::ShowPublicKey));
+    let error = || Error::wrong_version_state(version, state);
+    let raw = wrapping::public_key(key.algorithm, wrapped.ok_or_else(error)?)?.raw().to_vec();
     let Key { algorithm, purpose, .. } = *key;
     Ok(PublicVersion {
         key: key.name.clone(),

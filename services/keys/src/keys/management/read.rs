@@ -2,14 +2,16 @@
 
 use model::{Key, KeyVersion, Records, Transition, Usage, view};
 use model_types::{KeyId, KeyName, Time, Version};
-use pipeline::{Changed, Error, Invocation, Page, ReadKeys, Seen, Sight};
+use pipeline::{
+    AuthorizationContext, ChangeResponse, Error, Page, ReadKeys, ReadResponse, RequestContext,
+};
 use serde::{Deserialize, Serialize};
 
-use crate::keys::{Keys, named};
+use crate::keys::{KeyService, load_key};
 
 /// A key's metadata together with its usage counters and state history.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct SeenKey {
+pub struct KeyDetails {
     pub key: Key,
     pub usage: Usage,
     pub transitions: Vec<Transition>,
@@ -17,12 +19,12 @@ pub struct SeenKey {
     pub material_expires_at: Option<Time>,
     /// For a destroyed key, the nodes and backups that may still hold its wrapped material. Set
     /// only by `show_key`.
-    pub remains: Option<model::Remains>,
+    pub remains: Option<model::ResidualCopies>,
 }
 
 /// A key version's metadata and usage counters.
 #[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct SeenVersion {
+pub struct VersionDetails {
     pub version: KeyVersion,
     pub usage: Usage,
     /// Since when this version could be decrypted by someone who has a lost HSM and a copy of the
@@ -30,8 +32,8 @@ pub struct SeenVersion {
     pub exposed_at: Option<Time>,
 }
 
-impl SeenKey {
-    pub(crate) fn of(records: &impl Records, key: Key) -> Result<Self, Error> {
+impl KeyDetails {
+    pub(crate) fn load(records: &impl Records, key: Key) -> Result<Self, Error> {
         let mut transitions = view::transitions(records, &key)?;
         // An idempotent replay returns the key as it was then, so omit later state transitions.
         transitions.retain(|transition| transition.revision <= key.revision);
@@ -43,58 +45,62 @@ impl SeenKey {
     }
 }
 
-impl Keys {
+impl KeyService {
     /// Returns a key's metadata. For a destroyed key, `find_remains` reports which nodes and backups
     /// may still hold its wrapped material; only the cluster service knows that.
-    pub async fn show_key<F: Future<Output = Option<model::Remains>>>(
+    pub async fn show_key<F: Future<Output = Option<model::ResidualCopies>>>(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         find_remains: impl FnOnce(Key) -> F,
-    ) -> Result<Seen<SeenKey>, Error> {
-        let look = |sight: &Sight<'_>| SeenKey::of(sight, named(sight, name)?);
-        let mut response = self.requests.read::<ReadKeys, _>(invocation, look).await?;
+    ) -> Result<ReadResponse<KeyDetails>, Error> {
+        let read =
+            |authz: &AuthorizationContext<'_>| KeyDetails::load(authz, load_key(authz, name)?);
+        let mut response = self.requests.read::<ReadKeys, _>(request, read).await?;
         if response.value.key.state.destroyed_at().is_some() {
             response.value.remains = find_remains(response.value.key.clone()).await;
         }
         Ok(response)
     }
 
-    pub async fn versions(
+    pub async fn list_versions(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         page: &Page,
-    ) -> Result<Seen<(Vec<SeenVersion>, Option<String>)>, Error> {
+    ) -> Result<ReadResponse<(Vec<VersionDetails>, Option<String>)>, Error> {
         let after = version_after(page)?;
-        let look = |sight: &Sight<'_>| {
-            let key = named(sight, name)?;
-            let mut versions = view::versions(sight, key.id, after, page.size + 1)?;
+        let read = |authz: &AuthorizationContext<'_>| {
+            let key = load_key(authz, name)?;
+            let mut versions = view::versions(authz, key.id, after, page.size + 1)?;
             let more = versions.len() > page.size;
             versions.truncate(page.size);
             let next = versions.last().filter(|_| more).map(|last| last.version.to_string());
-            let exposures = view::exposures(sight)?;
+            let exposures = view::exposures(authz)?;
             let seen = versions.into_iter().map(|version| {
-                let exposed_at = view::exposed_at(sight, &exposures, key.id, &version)?;
-                let usage = view::usage(sight, key.id, version.version)?;
-                Ok(SeenVersion { version: version.without_bytes(), usage, exposed_at })
+                let exposed_at = view::exposed_at(authz, &exposures, key.id, &version)?;
+                let usage = view::usage(authz, key.id, version.version)?;
+                Ok(VersionDetails { version: version.without_material(), usage, exposed_at })
             });
             Ok((seen.collect::<Result<_, Error>>()?, next))
         };
-        self.requests.read::<ReadKeys, _>(invocation, look).await
+        self.requests.read::<ReadKeys, _>(request, read).await
     }
 
-    pub(crate) fn changed_key(&self, done: Changed<Key>) -> Result<Changed<SeenKey>, Error> {
-        done.try_map(|key| self.local.read(|view| SeenKey::of(view, key)))
+    pub(crate) fn changed_key(
+        &self,
+        response: ChangeResponse<Key>,
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        response.try_map(|key| self.local.read(|view| KeyDetails::load(view, key)))
     }
 
     pub(crate) fn changed_version(
         &self,
-        done: Changed<(KeyId, KeyVersion)>,
-    ) -> Result<Changed<SeenVersion>, Error> {
-        done.try_map(|(key, version)| {
+        response: ChangeResponse<(KeyId, KeyVersion)>,
+    ) -> Result<ChangeResponse<VersionDetails>, Error> {
+        response.try_map(|(key, version)| {
             let usage = self.local.read(|view| view::usage(view, key, version.version))?;
-            Ok(SeenVersion { version, usage, exposed_at: None })
+            Ok(VersionDetails { version, usage, exposed_at: None })
         })
     }
 }
@@ -102,11 +108,11 @@ impl Keys {
 pub(crate) fn version_after(page: &Page) -> Result<Option<Version>, Error> {
     page.after
         .as_deref()
-        .map(|text| text.parse().map(Version).map_err(|_| foreign_token()))
+        .map(|text| text.parse().map(Version).map_err(|_| invalid_page_token()))
         .transpose()
 }
 
-pub(crate) fn foreign_token() -> Error {
+pub(crate) fn invalid_page_token() -> Error {
     Error::invalid_field(
         "page_token",
         "`page_token` must come from a previous page of the same list",

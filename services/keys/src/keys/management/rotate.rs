@@ -1,55 +1,62 @@
 //! Adds a key version, which either becomes primary immediately or is staged for later promotion.
 
-use model::{KekEpoch, Key, KeyChange, RotateKey, StageVersion, Wrapped};
+use model::{KekEpoch, Key, KeyChange, RotateKey, StageVersion, WrappedMaterial};
 use model_types::KeyName;
-use pipeline::{ChangeKeys, Changed, Error, Invocation, Sight, active_epoch};
-use wrapping::Bound;
+use pipeline::{
+    AuthorizationContext, ChangeKeys, ChangeResponse, Error, RequestContext, active_epoch,
+};
+use wrapping::KeyBinding;
 
-use super::change::{Any, handle_rejection, read, target};
-use crate::keys::{Keys, SeenKey, named};
+use super::change::{AnyKeyChange, handle_rejection, target, typed_response};
+use crate::keys::{KeyDetails, KeyService, load_key};
 
-impl Keys {
+impl KeyService {
     pub async fn rotate_key(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
-    ) -> Result<Changed<SeenKey>, Error> {
-        self.add_version(invocation, name, KeyChange::from).await
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        self.add_version(request, name, KeyChange::from).await
     }
 
     /// Adds a version that is published but not yet primary.
     pub async fn stage_version(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
-    ) -> Result<Changed<SeenKey>, Error> {
-        self.add_version(invocation, name, |rotation| StageVersion(rotation).into()).await
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        self.add_version(request, name, |rotation| StageVersion(rotation).into()).await
     }
 
     async fn add_version(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         change: fn(RotateKey) -> KeyChange,
-    ) -> Result<Changed<SeenKey>, Error> {
-        let look = |sight: &Sight<'_>| Ok((named(sight, name)?, active_epoch(sight)?));
+    ) -> Result<ChangeResponse<KeyDetails>, Error> {
+        let read =
+            |authz: &AuthorizationContext<'_>| Ok((load_key(authz, name)?, active_epoch(authz)?));
         let (permit, (key, epoch)) =
-            self.requests.decide_change::<ChangeKeys, _>(invocation, look).await?;
-        let wrapped = if invocation.dry_run || key.traits.is_imported() {
-            Wrapped { epoch: epoch.epoch, blob: Vec::new() }
+            self.requests.decide_change::<ChangeKeys, _>(request, read).await?;
+        let wrapped = if request.dry_run || key.traits.is_imported() {
+            WrappedMaterial { epoch: epoch.epoch, blob: Vec::new() }
         } else {
-            self.fresh(&key, &epoch).await?
+            self.generate_next_version(&key, &epoch).await?
         };
-        let rotation = RotateKey { target: target(invocation, name), from: key.latest(), wrapped };
-        match self.requests.propose(invocation, permit, Any(change(rotation))).await? {
-            Ok(done) => self.changed_key(read(done)?),
-            Err(reject) => Err(handle_rejection(invocation, reject)),
+        let rotation = RotateKey { target: target(request, name), from: key.latest(), wrapped };
+        match self.requests.propose(request, permit, AnyKeyChange(change(rotation))).await? {
+            Ok(response) => self.changed_key(typed_response(response)?),
+            Err(reject) => Err(handle_rejection(request, reject)),
         }
     }
 
     /// Generates and wraps the material for the key's next version.
-    pub(crate) async fn fresh(&self, key: &Key, epoch: &KekEpoch) -> Result<Wrapped, Error> {
-        let bound = Bound::of(self.local.lineage(), key, key.latest().next());
-        self.unwrapper.make(epoch, &bound).await
+    pub(crate) async fn generate_next_version(
+        &self,
+        key: &Key,
+        epoch: &KekEpoch,
+    ) -> Result<WrappedMaterial, Error> {
+        let binding = KeyBinding::for_version(self.local.lineage(), key, key.latest().next());
+        self.unwrapper.generate_wrapped(epoch, &binding).await
     }
 }

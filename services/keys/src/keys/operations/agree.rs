@@ -6,8 +6,8 @@ use model_types::{KeyUse, Version};
 use pipeline::Error;
 use serde::{Deserialize, Serialize};
 
-use super::perform::{Job, Output};
-use super::select_versions::{Choice, Usable};
+use super::perform::{OperationItem, OperationOutput};
+use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::check;
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -37,13 +37,13 @@ pub struct DeriveItem {
     pub version: Option<Version>,
 }
 
-impl Job for AgreeItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for AgreeItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Agree
     }
 
-    fn choice(&self) -> Choice {
-        Choice::of(self.version)
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::exact_or_primary(self.version)
     }
 
     fn bytes(&self) -> usize {
@@ -54,8 +54,8 @@ impl Job for AgreeItem {
         Ok(())
     }
 
-    fn run(&self, _: &Usable, key: &Key) -> Result<Output, Error> {
-        key.agree(&self.public_key).map(Output::secret).map_err(|_| {
+    fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        key.agree(&self.public_key).map(OperationOutput::secret).map_err(|_| {
             Error::invalid_field(
                 "public_key",
                 format!("`public_key` must be a valid {} public key", key.algorithm()),
@@ -64,13 +64,13 @@ impl Job for AgreeItem {
     }
 }
 
-impl Job for EncapsulateItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for EncapsulateItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Encapsulate
     }
 
-    fn choice(&self) -> Choice {
-        Choice::default()
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::default()
     }
 
     fn bytes(&self) -> usize {
@@ -81,21 +81,24 @@ impl Job for EncapsulateItem {
         Ok(())
     }
 
-    fn run(&self, usable: &Usable, _: &Key) -> Result<Output, Error> {
-        let (secret, bytes) = usable.public()?.encapsulate().map_err(check::failed)?;
-        Ok(Output { bytes, ..Output::secret(secret) })
+    fn run(&self, usable: &UsableVersion, _: &Key) -> Result<OperationOutput, Error> {
+        let (secret, bytes) = usable.public()?.encapsulate().map_err(check::crypto_error)?;
+        Ok(OperationOutput { bytes, ..OperationOutput::secret(secret) })
     }
 }
 
-impl Job for DecapsulateItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for DecapsulateItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Decapsulate
     }
 
-    fn choice(&self) -> Choice {
+    fn version_selector(&self) -> VersionSelector {
         // Decapsulating with the wrong version yields a different secret, not an error, so versions
         // cannot be tried in turn.
-        Choice { accepts_compromised: self.accept_compromised, ..Choice::of(self.version) }
+        VersionSelector {
+            accepts_compromised: self.accept_compromised,
+            ..VersionSelector::exact_or_primary(self.version)
+        }
     }
 
     fn bytes(&self) -> usize {
@@ -106,18 +109,20 @@ impl Job for DecapsulateItem {
         Ok(())
     }
 
-    fn run(&self, _: &Usable, key: &Key) -> Result<Output, Error> {
-        key.decapsulate(&self.ciphertext).map(Output::secret).map_err(|_| Error::Cryptographic)
+    fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        key.decapsulate(&self.ciphertext)
+            .map(OperationOutput::secret)
+            .map_err(|_| Error::Cryptographic)
     }
 }
 
-impl Job for DeriveItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for DeriveItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Derive
     }
 
-    fn choice(&self) -> Choice {
-        Choice::of(self.version)
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::exact_or_primary(self.version)
     }
 
     fn bytes(&self) -> usize {
@@ -135,7 +140,9 @@ impl Job for DeriveItem {
         check::length("context", self.context.len(), AAD_MAX)
     }
 
-    fn run(&self, _: &Usable, key: &Key) -> Result<Output, Error> {
-        key.derive(&self.context, self.bytes()).map(Output::secret).map_err(check::failed)
+    fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        key.derive(&self.context, self.bytes())
+            .map(OperationOutput::secret)
+            .map_err(check::crypto_error)
     }
 }

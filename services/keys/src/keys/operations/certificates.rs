@@ -6,18 +6,21 @@ use crypto::x509::{self, Chain, Subject, X509Error};
 use model::{StoreChain, view};
 use model_types::limits::TRIED_VERSIONS_MAX;
 use model_types::{KeyName, KeyUse, Span, Time, Version};
-use pipeline::{ChangeKeys, Changed, Error, Invocation, Page, ReadKeys, Seen, Sight};
+use pipeline::{
+    AuthorizationContext, ChangeKeys, ChangeResponse, Error, Page, ReadKeys, ReadResponse,
+    RequestContext,
+};
 use serde::{Deserialize, Serialize};
 
-use super::perform::{Job, Output, Performed};
-use super::select_versions::{Choice, Usable, version_of};
+use super::perform::{OperationItem, OperationOutput, VersionedOutput};
+use super::select_versions::{UsableVersion, VersionSelector, load_version};
 use crate::keys::management::read::version_after;
-use crate::keys::{Keys, check, named};
+use crate::keys::{KeyService, check, load_key};
 
 const TTL_MAX: Span = Span::from_hours(24 * 365 * 100);
 /// Certificates are backdated by this much, so that verifiers with slow clocks accept them.
 const BACKDATED_SECONDS: u64 = 60;
-const CHAINS_A_PAGE: usize = 100;
+const CHAINS_PER_PAGE: usize = 100;
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -43,7 +46,7 @@ pub struct StoredChain {
 }
 
 impl StoredChain {
-    pub fn of(version: Version, chain: &Chain) -> Self {
+    pub fn new(version: Version, chain: &Chain) -> Self {
         let not_after = Time(chain.not_after.saturating_mul(1_000));
         Self { version, pem: chain.pem(), subject: chain.subject.clone(), not_after }
     }
@@ -55,13 +58,13 @@ impl CsrItem {
     }
 }
 
-impl Job for CsrItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for CsrItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Sign
     }
 
-    fn choice(&self) -> Choice {
-        Choice::default()
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::default()
     }
 
     fn bytes(&self) -> usize {
@@ -72,21 +75,21 @@ impl Job for CsrItem {
         self.subject().map(drop)
     }
 
-    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+    fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
         let pem = x509::csr(key, usable.key.purpose, &self.subject()?);
-        Ok(Output::public(pem.map_err(check::failed)?.into_bytes()))
+        Ok(OperationOutput::public(pem.map_err(check::crypto_error)?.into_bytes()))
     }
 }
 
 struct SelfSigned<'a>(&'a CertificateItem, Time);
 
-impl Job for SelfSigned<'_> {
-    fn what(&self) -> KeyUse {
+impl OperationItem for SelfSigned<'_> {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Sign
     }
 
-    fn choice(&self) -> Choice {
-        Choice::default()
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::default()
     }
 
     fn bytes(&self) -> usize {
@@ -100,73 +103,76 @@ impl Job for SelfSigned<'_> {
         self.0.names.check(key)
     }
 
-    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+    fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
         let Self(item, now) = self;
         let valid = (now.0 / 1_000).saturating_sub(BACKDATED_SECONDS)..now.plus(item.ttl).0 / 1_000;
         let pem =
             x509::self_signed(key, usable.key.purpose, &item.names.subject()?, valid, item.is_ca);
-        Ok(Output::public(pem.map_err(check::failed)?.into_bytes()))
+        Ok(OperationOutput::public(pem.map_err(check::crypto_error)?.into_bytes()))
     }
 }
 
-impl Keys {
+impl KeyService {
     /// Creates a self-signed certificate for the key's primary version, in PEM.
     pub async fn sign_certificate(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         item: &CertificateItem,
-    ) -> Result<Performed, Error> {
-        self.perform(invocation, name, &[&SelfSigned(item, self.local.now())]).await?.remove(0)
+    ) -> Result<VersionedOutput, Error> {
+        self.perform(request, name, &[&SelfSigned(item, self.local.now())]).await?.remove(0)
     }
 
     /// Stores a certificate chain with the key version that its leaf certificate is for.
     pub async fn store_chain(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         pem: &str,
-    ) -> Result<Changed<StoredChain>, Error> {
-        let look = |sight: &Sight<'_>| {
+    ) -> Result<ChangeResponse<StoredChain>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
             let chain = Chain::parse_pem(pem).map_err(invalid)?;
-            Ok((certified(sight, &named(sight, name)?, &chain)?, chain))
+            Ok((certified_version(authz, &load_key(authz, name)?, &chain)?, chain))
         };
-        let (version, chain) =
-            self.requests.decide::<ChangeKeys, _>(invocation, look).await?.1.value;
+        let (version, chain) = self.requests.decide::<ChangeKeys, _>(request, read).await?.1.value;
         let change = |target| StoreChain { target, version, chain: chain.der.clone() }.into();
         Ok(self
-            .change(invocation, name, &|_| Ok(()), &change)
+            .commit_change(request, name, &|_| Ok(()), &change)
             .await?
-            .map(|_| StoredChain::of(version, &chain)))
+            .map(|_| StoredChain::new(version, &chain)))
     }
 
-    pub async fn chains(
+    pub async fn list_chains(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         page: &Page,
-    ) -> Result<Seen<(Vec<StoredChain>, Option<String>)>, Error> {
-        let look = |sight: &Sight<'_>| {
-            let (key, mut found) = (named(sight, name)?, Vec::new());
+    ) -> Result<ReadResponse<(Vec<StoredChain>, Option<String>)>, Error> {
+        let read = |authz: &AuthorizationContext<'_>| {
+            let (key, mut found) = (load_key(authz, name)?, Vec::new());
             let mut after = version_after(page)?.unwrap_or(Version(0));
-            while let Some((version, der)) = view::next_chain(sight, key.id, after)? {
-                if found.len() == page.size.min(CHAINS_A_PAGE) {
+            while let Some((version, der)) = view::next_chain(authz, key.id, after)? {
+                if found.len() == page.size.min(CHAINS_PER_PAGE) {
                     return Ok((found, Some(after.to_string())));
                 }
-                found.push(StoredChain::of(version, &Chain::parse_der(&der).map_err(invalid)?));
+                found.push(StoredChain::new(version, &Chain::parse_der(&der).map_err(invalid)?));
                 after = version;
             }
             Ok((found, None))
         };
-        self.requests.read::<ReadKeys, _>(invocation, look).await
+        self.requests.read::<ReadKeys, _>(request, read).await
     }
 }
 
 /// Finds the key version whose public key is in the chain's leaf certificate.
-fn certified(sight: &Sight<'_>, key: &model::Key, chain: &Chain) -> Result<Version, Error> {
+fn certified_version(
+    authz: &AuthorizationContext<'_>,
+    key: &model::Key,
+    chain: &Chain,
+) -> Result<Version, Error> {
     crate::keys::management::public::check_public(key)?;
     for version in (1..=key.latest().0).rev().take(TRIED_VERSIONS_MAX as usize).map(Version) {
-        if let Some(wrapped) = version_of(sight, key, version)?.wrapped
+        if let Some(wrapped) = load_version(authz, key, version)?.wrapped
             && wrapping::public_key(key.algorithm, &wrapped)?.spki() == chain.leaf_spki
         {
             return Ok(version);

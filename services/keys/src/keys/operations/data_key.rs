@@ -6,27 +6,30 @@ use crypto::SecretBytes;
 use crypto::key::Key;
 use model_types::limits::RANDOM_MAX;
 use model_types::{Algorithm, HashAlgorithm, KeyFormat, KeyName, KeyUse, Right};
-use pipeline::{DrawRandom, Error, Held, Invocation, OperationInput, Permit, Sight, UseKeys};
+use pipeline::{
+    AuthorizationContext, DrawRandom, Error, OperationInput, PendingResult, Permit, RequestContext,
+    UseKeys,
+};
 use tokio::sync::OnceCell;
 use wrapping::internal;
 
 use super::encrypt::encrypt_under;
-use super::perform::{Job, Output, Performed};
-use super::select_versions::{Choice, Finder, Found, Usable};
-use crate::keys::{Keys, named};
+use super::perform::{OperationItem, OperationOutput, VersionedOutput};
+use super::select_versions::{CandidateVersions, UsableVersion, VersionFinder, VersionSelector};
+use crate::keys::{KeyService, load_key};
 
 struct DataKey<'a> {
     bytes: usize,
     aad: &'a [u8],
 }
 
-impl Job for DataKey<'_> {
-    fn what(&self) -> KeyUse {
+impl OperationItem for DataKey<'_> {
+    fn key_use(&self) -> KeyUse {
         KeyUse::MakeDataKey
     }
 
-    fn choice(&self) -> Choice {
-        Choice::default()
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::default()
     }
 
     fn bytes(&self) -> usize {
@@ -41,37 +44,37 @@ impl Job for DataKey<'_> {
         Ok(())
     }
 
-    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
-        encrypted(usable, key, self.aad, random(self.bytes)?)
+    fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        encrypt_data_key(usable, key, self.aad, random(self.bytes)?)
     }
 }
 
-impl Keys {
+impl KeyService {
     /// Generates a data key, and returns it both in plaintext and encrypted under the named key.
     pub async fn data_key(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         bits: u16,
         aad: &[u8],
-    ) -> Result<Performed, Error> {
+    ) -> Result<VersionedOutput, Error> {
         if !matches!(bits, 128 | 192 | 256 | 512) {
             let why = format!("`bits` is {bits}, but must be 128, 192, 256 or 512");
             return Err(Error::invalid_field("bits", why));
         }
         let job = DataKey { bytes: usize::from(bits / 8), aad };
-        self.perform(invocation, name, &[&job]).await?.remove(0)
+        self.perform(request, name, &[&job]).await?.remove(0)
     }
 
     /// Generates a key pair, and returns its PKCS#8 private key both in plaintext and encrypted
     /// under the named key.
     pub async fn data_key_pair(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         algorithm: Algorithm,
         aad: &[u8],
-    ) -> Result<Performed, Error> {
+    ) -> Result<VersionedOutput, Error> {
         if !algorithm.has_public_key() {
             return Err(Error::invalid_field(
                 "algorithm",
@@ -79,22 +82,22 @@ impl Keys {
             ));
         }
         self.check_draft(algorithm)?;
-        let look = |sight: &Sight<'_>| {
-            let key = Arc::new(named(sight, name)?);
-            Finder::new(sight).find(
+        let read = |authz: &AuthorizationContext<'_>| {
+            let key = Arc::new(load_key(authz, name)?);
+            VersionFinder::new(authz).find(
                 &key,
                 KeyUse::MakeDataKey,
-                Choice::default(),
+                VersionSelector::default(),
                 (Right::MakeDataKeyPair, aad),
             )
         };
         // RSA key generation can outlast the authorization decision, so a retry reuses the key pair.
-        let generated: OnceCell<Key> = invocation.progress.take_saved_work().unwrap_or_default();
+        let generated: OnceCell<Key> = request.progress.take_saved_work().unwrap_or_default();
         let pair = &generated;
-        let deadline = invocation.deadline;
-        let compute = |permit: Permit<UseKeys>, found: Found| async move {
-            let (usable, mut held) = (&found[0], Held::for_items(1));
-            let key = self.uses(permit, deadline).unwrapped(usable).await?;
+        let deadline = request.deadline;
+        let compute = |permit: Permit<UseKeys>, found: CandidateVersions| async move {
+            let (usable, mut pending) = (&found[0], PendingResult::with_capacity(1));
+            let key = self.key_access(permit, deadline).material(usable).await?;
             let pair = pair.get_or_try_init(|| self.unwrapper.generate(algorithm)).await?;
             let private = pair.export(KeyFormat::Pkcs8).ok_or_else(|| {
                 Error::invalid_field(
@@ -103,56 +106,57 @@ impl Keys {
                 )
             })?;
             let (bytes, public_key) = (private.len(), pair.public().map_err(internal)?.spki());
-            let output = Output { public_key, ..encrypted(usable, &key, aad, private)? };
-            held.push(Ok(output.by(usable)), None, Some(usable.id()), bytes);
-            Ok(held)
+            let output =
+                OperationOutput { public_key, ..encrypt_data_key(usable, &key, aad, private)? };
+            pending.push(Ok(output.with_version(usable)), None, Some(usable.id()), bytes);
+            Ok(pending)
         };
         let input = OperationInput { aad: vec![aad], bytes: 0 };
-        let results = self.operations.perform(invocation, input, look, compute).await;
+        let results = self.operations.perform(request, input, read, compute).await;
         if matches!(results, Err(Error::Superseded)) {
-            invocation.progress.save_work(generated);
+            request.progress.save_work(generated);
         }
         results?.remove(0)
     }
 
     pub async fn random(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         bytes: usize,
     ) -> Result<SecretBytes, Error> {
         if !(1..=RANDOM_MAX as usize).contains(&bytes) {
             let why = format!("`bytes` is {bytes}, but must be from 1 to {RANDOM_MAX}");
             return Err(Error::invalid_field("bytes", why));
         }
-        self.without_key(invocation, bytes, &|| random(bytes)).await
+        self.without_key(request, bytes, &|| random(bytes)).await
     }
 
     pub async fn hash(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         algorithm: HashAlgorithm,
         message: &[u8],
     ) -> Result<Vec<u8>, Error> {
         let hash =
             || Ok(SecretBytes::from_zeroizing(crypto::digest::hash(algorithm, message).into()));
-        Ok(self.without_key(invocation, 0, &hash).await?.expose(<[u8]>::to_vec))
+        Ok(self.without_key(request, 0, &hash).await?.expose(<[u8]>::to_vec))
     }
 
     async fn without_key(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         bytes: usize,
         make: &(dyn Fn() -> Result<SecretBytes, Error> + Sync),
     ) -> Result<SecretBytes, Error> {
         let compute = |permit: Permit<DrawRandom>, ()| async move {
             permit.spend();
-            let mut held = Held::for_items(1);
-            held.push(make(), None, None, 0);
-            Ok(held)
+            let mut pending = PendingResult::with_capacity(1);
+            pending.push(make(), None, None, 0);
+            Ok(pending)
         };
         self.operations
             .perform(
-                invocation,
+                request,
                 OperationInput { bytes, ..OperationInput::default() },
                 |_| Ok(()),
                 compute,
@@ -172,8 +176,16 @@ impl Keys {
     }
 }
 
-fn encrypted(usable: &Usable, key: &Key, aad: &[u8], secret: SecretBytes) -> Result<Output, Error> {
-    Ok(Output { bytes: encrypt_under(usable, key, None, aad, &secret)?, ..Output::secret(secret) })
+fn encrypt_data_key(
+    usable: &UsableVersion,
+    key: &Key,
+    aad: &[u8],
+    secret: SecretBytes,
+) -> Result<OperationOutput, Error> {
+    Ok(OperationOutput {
+        bytes: encrypt_under(usable, key, None, aad, &secret)?,
+        ..OperationOutput::secret(secret)
+    })
 }
 
 fn random(length: usize) -> Result<SecretBytes, Error> {

@@ -7,13 +7,15 @@ use crypto::{Header, Suite};
 use model::view;
 use model_types::limits::AAD_MAX;
 use model_types::{KeyId, KeyName, KeyUse, Scheme, Version};
-use pipeline::{Error, Invocation, OperationInput, Permit, Sight, UseKeys};
+use pipeline::{AuthorizationContext, Error, OperationInput, Permit, RequestContext, UseKeys};
 use serde::{Deserialize, Serialize};
 
 use super::encrypt::suite;
-use super::perform::{Job, Output, Results, each};
-use super::select_versions::{Choice, Finder, Found, Usable, check_key, right_of};
-use crate::keys::{Keys, check, dated, named};
+use super::perform::{ItemResults, OperationItem, OperationOutput, collect_items};
+use super::select_versions::{
+    CandidateVersions, UsableVersion, VersionFinder, VersionSelector, check_key, required_right,
+};
+use crate::keys::{KeyService, apply_dates, check, load_key};
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -28,29 +30,33 @@ pub struct DecryptItem {
     pub accept_compromised: bool,
 }
 
-impl Keys {
+impl KeyService {
     /// Decrypts a batch. Without `name`, each ciphertext's header identifies its key, and a key
     /// that the caller may not use gives the same error as a missing key.
     pub async fn decrypt(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: Option<&KeyName>,
         items: &[DecryptItem],
-    ) -> Results {
+    ) -> ItemResults {
         check::batch(items.len())?;
-        let jobs: Vec<_> = items.iter().map(|item| item as &dyn Job).collect();
+        let jobs: Vec<_> = items.iter().map(|item| item as &dyn OperationItem).collect();
         let aad = items.iter().map(|item| &item.aad[..]).collect();
         let bytes = items.iter().map(|item| item.ciphertext.len()).sum();
-        let look = |sight: &Sight<'_>| {
-            let invocation = sight.request();
-            let key = name.map(|name| named(sight, name)).transpose()?.map(Arc::new);
-            let finder = Finder::new(sight);
-            each(invocation, items.iter().map(|item| item.find(&finder, invocation, key.as_ref())))
+        let read = |authz: &AuthorizationContext<'_>| {
+            let request = authz.request();
+            let key = name.map(|name| load_key(authz, name)).transpose()?.map(Arc::new);
+            let finder = VersionFinder::new(authz);
+            collect_items(
+                request,
+                items.iter().map(|item| item.find(&finder, request, key.as_ref())),
+            )
         };
-        let deadline = invocation.deadline;
-        let compute =
-            |permit: Permit<UseKeys>, found| self.uses(permit, deadline).run_all(&jobs, found);
-        self.operations.perform(invocation, OperationInput { aad, bytes }, look, compute).await
+        let deadline = request.deadline;
+        let compute = |permit: Permit<UseKeys>, found| {
+            self.key_access(permit, deadline).run_all(&jobs, found)
+        };
+        self.operations.perform(request, OperationInput { aad, bytes }, read, compute).await
     }
 }
 
@@ -59,24 +65,24 @@ impl DecryptItem {
     /// given. RSA ciphertexts have no header, so several versions may be returned.
     pub(crate) fn find(
         &self,
-        finder: &Finder<'_>,
-        invocation: &Invocation,
+        finder: &VersionFinder<'_>,
+        request: &RequestContext,
         key: Option<&Arc<model::Key>>,
-    ) -> Result<Found, Error> {
+    ) -> Result<CandidateVersions, Error> {
         check::length("aad", self.aad.len(), AAD_MAX)?;
-        let asked = (right_of(invocation)?, &self.aad[..]);
+        let permission = (required_right(request)?, &self.aad[..]);
         if let Some(key) = key.filter(|key| suite(key).is_none() || !decrypts(key)) {
             check_key(key, KeyUse::Decrypt, self.accept_compromised)?;
             self.check(key)?;
-            return finder.find(key, KeyUse::Decrypt, self.choice(), asked);
+            return finder.find(key, KeyUse::Decrypt, self.version_selector(), permission);
         }
         let header = Header::parse(&self.ciphertext).map_err(|_| Error::Cryptographic)?;
         let is_named = key.is_some();
         let key = match key {
             Some(key) => Some(Arc::clone(key)),
-            None => view::key_by_id(finder.sight, KeyId(header.key))?
-                .filter(|key| key.namespace == invocation.namespace && decrypts(key))
-                .map(|key| Arc::new(dated(finder.sight, key))),
+            None => view::key_by_id(finder.authz, KeyId(header.key))?
+                .filter(|key| key.namespace == request.namespace && decrypts(key))
+                .map(|key| Arc::new(apply_dates(finder.authz, key))),
         };
         let version = Version(header.version);
         let key = key
@@ -85,8 +91,8 @@ impl DecryptItem {
         let found = finder.find(
             &key,
             KeyUse::Decrypt,
-            Choice { version: Some(version), ..self.choice() },
-            asked,
+            VersionSelector { version: Some(version), ..self.version_selector() },
+            permission,
         );
         if !is_named && matches!(found, Err(Error::Forbidden)) {
             return Err(Error::Cryptographic);
@@ -103,16 +109,16 @@ impl DecryptItem {
 }
 
 fn decrypts(key: &model::Key) -> bool {
-    KeyUse::Decrypt.fits(key.algorithm, key.purpose)
+    KeyUse::Decrypt.is_supported_by(key.algorithm, key.purpose)
 }
 
-impl Job for DecryptItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for DecryptItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Decrypt
     }
 
-    fn choice(&self) -> Choice {
-        Choice::any(self.version, self.accept_compromised)
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::any(self.version, self.accept_compromised)
     }
 
     fn bytes(&self) -> usize {
@@ -129,11 +135,11 @@ impl Job for DecryptItem {
         check::encryption_scheme(key, self.scheme, &self.aad).map(drop)
     }
 
-    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+    fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
         let plaintext = match check::encryption_scheme(&usable.key, self.scheme, &self.aad)? {
             Some(scheme) => key.decrypt_oaep(scheme, &self.ciphertext),
             None => crypto::decrypt(key.stored(), &self.aad, &self.ciphertext),
         };
-        plaintext.map(Output::secret).map_err(|_| Error::Cryptographic)
+        plaintext.map(OperationOutput::secret).map_err(|_| Error::Cryptographic)
     }
 }

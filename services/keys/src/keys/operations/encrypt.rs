@@ -8,8 +8,8 @@ use model_types::{KeyUse, Scheme, Version};
 use pipeline::Error;
 use serde::{Deserialize, Serialize};
 
-use super::perform::{Job, Output};
-use super::select_versions::{Choice, Usable};
+use super::perform::{OperationItem, OperationOutput};
+use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::check;
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -24,13 +24,13 @@ pub struct EncryptItem {
     pub version: Option<Version>,
 }
 
-impl Job for EncryptItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for EncryptItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Encrypt
     }
 
-    fn choice(&self) -> Choice {
-        Choice::of(self.version)
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::exact_or_primary(self.version)
     }
 
     fn bytes(&self) -> usize {
@@ -66,13 +66,14 @@ impl Job for EncryptItem {
         check::encryption_scheme(key, self.scheme, &self.aad).map(drop)
     }
 
-    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
-        encrypt_under(usable, key, self.scheme, &self.aad, &self.plaintext).map(Output::public)
+    fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        encrypt_under(usable, key, self.scheme, &self.aad, &self.plaintext)
+            .map(OperationOutput::public)
     }
 }
 
 pub(crate) fn encrypt_under(
-    usable: &Usable,
+    usable: &UsableVersion,
     key: &Key,
     scheme: Option<Scheme>,
     aad: &[u8],
@@ -90,9 +91,9 @@ pub(crate) fn encrypt_under(
             plaintext.expose(|plaintext| crypto::encrypt(header, key.stored(), aad, plaintext))
         }
     };
-    ciphertext.map_err(check::failed)
+    ciphertext.map_err(check::crypto_error)
 }
 
 pub(crate) fn suite(key: &model::Key) -> Option<Suite> {
-    key.algorithm.material().suite.and_then(Suite::of_number)
+    key.algorithm.material().suite.and_then(Suite::from_number)
 }

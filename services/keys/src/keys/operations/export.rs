@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use model::Key;
 use model_types::{Export, KeyFormat, KeyName, KeyUse, Right, Scheme, Version};
-use pipeline::{Error, ExportKeys, Held, Invocation, OperationInput, Permit, Sight};
+use pipeline::{
+    AuthorizationContext, Error, ExportKeys, OperationInput, PendingResult, Permit, RequestContext,
+};
 use serde::{Deserialize, Serialize};
 
-use super::perform::{Job, Output, Performed};
-use super::select_versions::{Choice, Finder, Found};
+use super::perform::{OperationItem, OperationOutput, VersionedOutput};
+use super::select_versions::{CandidateVersions, VersionFinder, VersionSelector};
 use super::wrap::{WrapItem, scheme_of};
-use crate::keys::{Keys, named, second};
+use crate::keys::{KeyService, load_key, load_other_key};
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -22,86 +24,98 @@ pub struct ExportItem {
 
 /// How exported key material is protected.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Way<'a> {
-    Clear,
+pub(crate) enum ExportProtection<'a> {
+    Plaintext,
     /// The gateway encrypts the material to a recipient's public key.
     Sealed,
     /// The material is wrapped under another key of the cluster, which the response names.
     Wrapped(&'a KeyName, Option<Scheme>),
 }
 
-impl Keys {
+impl KeyService {
     /// Exports a key version's material, wrapped under `wrapping_key` if one is given. If
     /// `has_recipient` is set, the gateway must seal the returned secret to that recipient.
     pub async fn export(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         item: &ExportItem,
         wrapping_key: Option<&(KeyName, Option<Scheme>)>,
         has_recipient: bool,
-    ) -> Result<Performed, Error> {
-        let way = match wrapping_key {
-            Some((key, scheme)) => Way::Wrapped(key, *scheme),
-            None if has_recipient => Way::Sealed,
-            None => Way::Clear,
+    ) -> Result<VersionedOutput, Error> {
+        let protection = match wrapping_key {
+            Some((key, scheme)) => ExportProtection::Wrapped(key, *scheme),
+            None if has_recipient => ExportProtection::Sealed,
+            None => ExportProtection::Plaintext,
         };
-        let look = |sight: &Sight<'_>| {
-            let (key, finder) = (Arc::new(named(sight, name)?), Finder::new(sight));
-            check_export(&key, way)?;
-            let choice =
-                Choice { accepts_compromised: item.accept_compromised, ..Choice::of(item.version) };
-            let found = finder.find(&key, KeyUse::Export, choice, (Right::ExportKey, &[]))?;
-            let Way::Wrapped(under, scheme) = way else { return Ok((found, None)) };
-            let under = second(sight, under, (Right::Wrap, &[]))?;
-            let wrapping =
-                finder.find(&under, KeyUse::Wrap, Choice::default(), (Right::Wrap, &[]))?;
+        let read = |authz: &AuthorizationContext<'_>| {
+            let (key, finder) = (Arc::new(load_key(authz, name)?), VersionFinder::new(authz));
+            check_export(&key, protection)?;
+            let selector = VersionSelector {
+                accepts_compromised: item.accept_compromised,
+                ..VersionSelector::exact_or_primary(item.version)
+            };
+            let found = finder.find(&key, KeyUse::Export, selector, (Right::ExportKey, &[]))?;
+            let ExportProtection::Wrapped(under, scheme) = protection else {
+                return Ok((found, None));
+            };
+            let under = load_other_key(authz, under, (Right::Wrap, &[]))?;
+            let wrapping = finder.find(
+                &under,
+                KeyUse::Wrap,
+                VersionSelector::default(),
+                (Right::Wrap, &[]),
+            )?;
             Ok((found, Some((wrapping, scheme_of(&under, scheme)?))))
         };
-        let deadline = invocation.deadline;
-        let compute = |permit: Permit<ExportKeys>,
-                       (found, under): (Found, Option<(Found, Scheme)>)| async move {
-            let (mut uses, mut held) = (self.uses(permit, deadline), Held::for_items(1));
-            let (usable, algorithm) = (&found[0], found[0].key.algorithm);
-            let natural =
-                if algorithm.has_public_key() { KeyFormat::Pkcs8 } else { KeyFormat::Raw };
-            let format = item.format.unwrap_or(natural);
-            let material = uses.unwrapped(usable).await?.export(format).ok_or_else(|| {
-                Error::UnsupportedForKey(format!(
-                    "`format`: {algorithm} keys cannot be exported as {format}"
-                ))
-            })?;
-            let bytes = material.len();
-            match under {
-                None => held.push(
-                    Ok(Output::secret(material).by(usable)),
-                    Some(usable.id()),
-                    None,
-                    bytes,
-                ),
-                Some((under, scheme)) => {
-                    let (under, job) = (&under[0], WrapItem { material, scheme: Some(scheme) });
-                    let wrapped = job.run(under, &*uses.unwrapped(under).await?);
-                    held.push(
-                        wrapped.map(|it| it.by(under)),
+        let deadline = request.deadline;
+        let compute =
+            |permit: Permit<ExportKeys>,
+             (found, under): (CandidateVersions, Option<(CandidateVersions, Scheme)>)| async move {
+                let (mut key_access, mut pending) =
+                    (self.key_access(permit, deadline), PendingResult::with_capacity(1));
+                let (usable, algorithm) = (&found[0], found[0].key.algorithm);
+                let natural =
+                    if algorithm.has_public_key() { KeyFormat::Pkcs8 } else { KeyFormat::Raw };
+                let format = item.format.unwrap_or(natural);
+                let material =
+                    key_access.material(usable).await?.export(format).ok_or_else(|| {
+                        Error::UnsupportedForKey(format!(
+                            "`format`: {algorithm} keys cannot be exported as {format}"
+                        ))
+                    })?;
+                let bytes = material.len();
+                match under {
+                    None => pending.push(
+                        Ok(OperationOutput::secret(material).with_version(usable)),
                         Some(usable.id()),
-                        Some(under.id()),
+                        None,
                         bytes,
-                    );
+                    ),
+                    Some((under, scheme)) => {
+                        let (under, job) = (&under[0], WrapItem { material, scheme: Some(scheme) });
+                        let wrapped = job.run(under, &*key_access.material(under).await?);
+                        pending.push(
+                            wrapped.map(|it| it.with_version(under)),
+                            Some(usable.id()),
+                            Some(under.id()),
+                            bytes,
+                        );
+                    }
                 }
-            }
-            Ok(held)
-        };
+                Ok(pending)
+            };
         let input = OperationInput::default();
-        self.operations.perform(invocation, input, look, compute).await?.remove(0)
+        self.operations.perform(request, input, read, compute).await?.remove(0)
     }
 }
 
-pub(crate) fn check_export(key: &Key, way: Way<'_>) -> Result<(), Error> {
-    let why = match (key.traits.export, way) {
+pub(crate) fn check_export(key: &Key, protection: ExportProtection<'_>) -> Result<(), Error> {
+    let why = match (key.traits.export, protection) {
         (Export::None, _) => "none, which cannot be changed",
-        (Export::Sealed, Way::Clear) => "sealed: name a `recipient`",
-        (Export::Sealed, Way::Sealed | Way::Wrapped(..)) | (Export::Plaintext, _) => return Ok(()),
+        (Export::Sealed, ExportProtection::Plaintext) => "sealed: name a `recipient`",
+        (Export::Sealed, ExportProtection::Sealed | ExportProtection::Wrapped(..))
+        | (Export::Plaintext, _) => return Ok(()),
     };
     Err(Error::UnsupportedForKey(format!("`export` of the key {} is {why}", key.name)))
 }

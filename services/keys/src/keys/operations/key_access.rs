@@ -5,80 +5,87 @@ use std::sync::Arc;
 
 use crypto::SecretBytes;
 use crypto::key::Key;
-use model::{Wrapped, view};
+use model::{WrappedMaterial, view};
 use model_types::{KeyId, Protection, Version};
-use pipeline::{Error, Permit, Unwraps};
+use pipeline::{Error, Permit, UnwrapsKeys};
 use tokio::time::Instant;
-use wrapping::Bound;
+use wrapping::KeyBinding;
 
-use super::select_versions::Usable;
-use crate::keys::Keys;
+use super::select_versions::UsableVersion;
+use crate::keys::KeyService;
 
 /// Unwraps keys for one request, and can be created only by consuming a permit. Each key version is
 /// unwrapped once for all items of the batch.
-pub(crate) struct Uses<'a> {
-    keys: &'a Keys,
+pub(crate) struct KeyAccess<'a> {
+    keys: &'a KeyService,
     deadline: Instant,
-    opened: BTreeMap<(KeyId, Version), Result<Arc<Key>, Error>>,
+    unwrapped_keys: BTreeMap<(KeyId, Version), Result<Arc<Key>, Error>>,
 }
 
-impl Keys {
-    pub(crate) fn uses<V: Unwraps>(&self, permit: Permit<V>, deadline: Instant) -> Uses<'_> {
+impl KeyService {
+    pub(crate) fn key_access<V: UnwrapsKeys>(
+        &self,
+        permit: Permit<V>,
+        deadline: Instant,
+    ) -> KeyAccess<'_> {
         permit.spend();
-        Uses { keys: self, deadline, opened: BTreeMap::new() }
+        KeyAccess { keys: self, deadline, unwrapped_keys: BTreeMap::new() }
     }
 }
 
-impl Uses<'_> {
+impl KeyAccess<'_> {
     /// Fails after the request's deadline, so that a long batch stops using the HSM and the CPU.
-    fn check_time(&self) -> Result<(), Error> {
+    fn check_deadline(&self) -> Result<(), Error> {
         if Instant::now() < self.deadline { Ok(()) } else { Err(Error::HsmUnavailable) }
     }
 
-    pub(crate) async fn unwrapped(&mut self, usable: &Usable) -> Result<Arc<Key>, Error> {
+    pub(crate) async fn material(&mut self, usable: &UsableVersion) -> Result<Arc<Key>, Error> {
         // Yield before every asymmetric operation. Otherwise a batch could block the thread for
         // seconds.
         let is_costly = usable.key.algorithm.has_public_key();
         if is_costly {
             self.keys.operations.yield_before_slow_work().await;
         }
-        if let Some(known) = self.opened.get(&usable.id()) {
+        if let Some(known) = self.unwrapped_keys.get(&usable.id()) {
             if is_costly {
-                self.check_time()?;
+                self.check_deadline()?;
             }
             return known.clone();
         }
         let key = self.cached_or_unwrapped(usable).await;
-        self.opened.insert(usable.id(), key.clone());
+        self.unwrapped_keys.insert(usable.id(), key.clone());
         key
     }
 
-    async fn cached_or_unwrapped(&mut self, usable: &Usable) -> Result<Arc<Key>, Error> {
-        let Keys { unwrapper, cache, .. } = self.keys;
+    async fn cached_or_unwrapped(&mut self, usable: &UsableVersion) -> Result<Arc<Key>, Error> {
+        let KeyService { unwrapper, cache, .. } = self.keys;
         // Check even for cached keys: a leader without a working HSM must not use keys.
         unwrapper.check()?;
         if let Some(key) = cache.get(usable.key.id, usable.version) {
             return Ok(key);
         }
-        let (turn, algorithm) = (cache.turn(), usable.key.algorithm);
-        let key = self.uncached(usable).await;
+        let (generation, algorithm) = (cache.generation(), usable.key.algorithm);
+        let key = self.unwrap_in_hsm(usable).await;
         match usable.key.traits.protection {
-            Protection::Software if self.is_still(usable) => {
-                Ok(cache.keep(turn, usable.id(), algorithm, key?))
+            Protection::Software if self.is_unchanged(usable) => {
+                Ok(cache.insert(generation, usable.id(), algorithm, key?))
             }
             Protection::Software | Protection::Hsm => Ok(Arc::new(Key::new(algorithm, key?))),
         }
     }
 
-    pub(crate) async fn uncached(&mut self, usable: &Usable) -> Result<SecretBytes, Error> {
-        let Keys { local, unwrapper, .. } = self.keys;
-        self.check_time()?;
-        let bound = Bound::of(local.lineage(), &usable.key, usable.version);
-        let key = unwrapper.unwrap(&bound, &usable.wrapped).await;
+    pub(crate) async fn unwrap_in_hsm(
+        &mut self,
+        usable: &UsableVersion,
+    ) -> Result<SecretBytes, Error> {
+        let KeyService { local, unwrapper, .. } = self.keys;
+        self.check_deadline()?;
+        let binding = KeyBinding::for_version(local.lineage(), &usable.key, usable.version);
+        let key = unwrapper.unwrap(&binding, &usable.wrapped).await;
         if let Err(Error::HsmUnavailable) = key
             && let Some(wrapped) = self.rewrapped(usable)?
         {
-            return unwrapper.unwrap(&bound, &wrapped).await;
+            return unwrapper.unwrap(&binding, &wrapped).await;
         }
         key
     }
@@ -86,17 +93,17 @@ impl Uses<'_> {
     /// Whether the key is unchanged since the request was authorized. The cache generation was read
     /// later, so it would miss a revocation in between. Any change to a version also changes the
     /// key's revision.
-    fn is_still(&self, Usable { key, .. }: &Usable) -> bool {
+    fn is_unchanged(&self, UsableVersion { key, .. }: &UsableVersion) -> bool {
         let now = self.keys.local.read(|view| view::key(view, &key.namespace, &key.name));
         now.ok().flatten().is_some_and(|now| now.revision == key.revision)
     }
 
     /// Returns the key version's new wrapped form if it was rewrapped since it was read. The old
     /// KEK may already be destroyed.
-    fn rewrapped(&self, usable: &Usable) -> Result<Option<Wrapped>, Error> {
+    fn rewrapped(&self, usable: &UsableVersion) -> Result<Option<WrappedMaterial>, Error> {
         let (key, version) = usable.id();
-        let held = self.keys.local.read(|view| view::version(view, key, version))?;
-        let wrapped = held.and_then(|held| held.wrapped);
+        let stored = self.keys.local.read(|view| view::version(view, key, version))?;
+        let wrapped = stored.and_then(|stored| stored.wrapped);
         Ok(wrapped.filter(|wrapped| wrapped.epoch != usable.wrapped.epoch))
     }
 }

@@ -6,8 +6,8 @@ use model_types::{KeyUse, Version};
 use pipeline::Error;
 use serde::{Deserialize, Serialize};
 
-use super::perform::{Job, Output};
-use super::select_versions::{Choice, Usable};
+use super::perform::{OperationItem, OperationOutput};
+use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::check;
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -26,13 +26,13 @@ pub struct VerifyMacItem {
     pub accept_compromised: bool,
 }
 
-impl Job for MacItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for MacItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Mac
     }
 
-    fn choice(&self) -> Choice {
-        Choice::of(self.version)
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::exact_or_primary(self.version)
     }
 
     fn bytes(&self) -> usize {
@@ -43,18 +43,18 @@ impl Job for MacItem {
         check::length("message", self.message.len(), PLAINTEXT_MAX)
     }
 
-    fn run(&self, _: &Usable, key: &Key) -> Result<Output, Error> {
-        key.mac(&self.message).map(Output::public).map_err(check::failed)
+    fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        key.mac(&self.message).map(OperationOutput::public).map_err(check::crypto_error)
     }
 }
 
-impl Job for VerifyMacItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for VerifyMacItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::VerifyMac
     }
 
-    fn choice(&self) -> Choice {
-        Choice::any(self.version, self.accept_compromised)
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::any(self.version, self.accept_compromised)
     }
 
     fn bytes(&self) -> usize {
@@ -65,7 +65,7 @@ impl Job for VerifyMacItem {
         check::length("message", self.message.len(), PLAINTEXT_MAX)
     }
 
-    fn run(&self, _: &Usable, key: &Key) -> Result<Output, Error> {
-        Ok(Output::verdict(key.verify_mac(&self.message, &self.mac)))
+    fn run(&self, _: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        Ok(OperationOutput::verdict(key.verify_mac(&self.message, &self.mac)))
     }
 }

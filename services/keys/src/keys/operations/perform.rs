@@ -6,18 +6,22 @@ use std::sync::Arc;
 use crypto::SecretBytes;
 use crypto::key::Key;
 use model_types::{KeyName, KeyUse, Operation, Scheme, Version};
-use pipeline::{Error, Held, Invocation, OperationInput, Permit, Sight, UseKeys};
+use pipeline::{
+    AuthorizationContext, Error, OperationInput, PendingResult, Permit, RequestContext, UseKeys,
+};
 
-use super::key_access::Uses;
-use super::select_versions::{Choice, Finder, Found, Usable, check_key, right_of};
-use crate::keys::{Keys, check, named};
+use super::key_access::KeyAccess;
+use super::select_versions::{
+    CandidateVersions, UsableVersion, VersionFinder, VersionSelector, check_key, required_right,
+};
+use crate::keys::{KeyService, check, load_key};
 
 /// One item of a cryptographic request. Other crates cannot implement this trait, because its
 /// argument types are private.
-pub trait Job: Sync {
-    fn what(&self) -> KeyUse;
+pub trait OperationItem: Sync {
+    fn key_use(&self) -> KeyUse;
 
-    fn choice(&self) -> Choice;
+    fn version_selector(&self) -> VersionSelector;
 
     /// The number of bytes that this item adds to the key's usage counters.
     fn bytes(&self) -> usize;
@@ -31,13 +35,13 @@ pub trait Job: Sync {
 
     /// Runs the operation with one key version. After [`Error::Cryptographic`] or a failed
     /// verification, the next candidate version is tried.
-    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error>;
+    fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error>;
 }
 
 /// The output of one cryptographic operation. Each operation fills only the fields that apply to
 /// it.
 #[derive(Debug, Default)]
-pub struct Output {
+pub struct OperationOutput {
     pub secret: Option<SecretBytes>,
     /// The non-secret output, such as a ciphertext, a signature or a PEM document.
     pub bytes: Vec<u8>,
@@ -48,7 +52,7 @@ pub struct Output {
     pub is_invalid: bool,
 }
 
-impl Output {
+impl OperationOutput {
     pub(crate) fn public(bytes: Vec<u8>) -> Self {
         Self { bytes, ..Self::default() }
     }
@@ -61,118 +65,129 @@ impl Output {
         Self { is_invalid: !is_valid, ..Self::default() }
     }
 
-    pub(crate) fn by(self, usable: &Usable) -> Performed {
+    pub(crate) fn with_version(self, usable: &UsableVersion) -> VersionedOutput {
         let (key, version) = (usable.key.name.to_string(), usable.version);
-        Performed { output: self, key, version, is_compromised: usable.is_compromised }
+        VersionedOutput { output: self, key, version, is_compromised: usable.is_compromised }
     }
 }
 
 /// An operation's output, and the key version that produced it.
 #[derive(Debug)]
-pub struct Performed {
-    pub output: Output,
+pub struct VersionedOutput {
+    pub output: OperationOutput,
     /// The key's name.
     pub key: String,
     pub version: Version,
     pub is_compromised: bool,
 }
 
-pub(crate) type Results = Result<Vec<Result<Performed, Error>>, Error>;
+pub(crate) type ItemResults = Result<Vec<Result<VersionedOutput, Error>>, Error>;
 
-impl Keys {
+impl KeyService {
     /// Runs a batch of operations with the named key. Results are in item order; the outer error
     /// fails the whole request.
     pub async fn perform(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
-        jobs: &[&dyn Job],
-    ) -> Results {
-        check::batch(jobs.len())?;
-        let aad = jobs.iter().map(|job| job.aad()).collect();
-        let bytes = jobs.iter().map(|job| job.bytes()).sum();
-        let look = |sight: &Sight<'_>| {
-            let invocation = sight.request();
-            let (key, finder) = (Arc::new(named(sight, name)?), Finder::new(sight));
+        items: &[&dyn OperationItem],
+    ) -> ItemResults {
+        check::batch(items.len())?;
+        let aad = items.iter().map(|item| item.aad()).collect();
+        let bytes = items.iter().map(|item| item.bytes()).sum();
+        let read = |authz: &AuthorizationContext<'_>| {
+            let request = authz.request();
+            let (key, finder) = (Arc::new(load_key(authz, name)?), VersionFinder::new(authz));
             // If the key or its primary version rules out every item, fail the whole request.
-            check_key(&key, jobs[0].what(), true)?;
-            if jobs.iter().all(|job| job.choice() == Choice::default()) {
-                finder.check(&key, jobs[0].what())?;
+            check_key(&key, items[0].key_use(), true)?;
+            if items.iter().all(|item| item.version_selector() == VersionSelector::default()) {
+                finder.check(&key, items[0].key_use())?;
             }
-            if invocation.dry_run && jobs[0].what().operation() == Operation::Protect {
-                check_limits(sight, &key, jobs.len(), bytes)?;
+            if request.dry_run && items[0].key_use().operation() == Operation::Protect {
+                check_limits(authz, &key, items.len(), bytes)?;
             }
-            let find = |job: &&dyn Job| {
-                job.check(&key)?;
-                finder.find(&key, job.what(), job.choice(), (right_of(invocation)?, job.aad()))
+            let find = |item: &&dyn OperationItem| {
+                item.check(&key)?;
+                finder.find(
+                    &key,
+                    item.key_use(),
+                    item.version_selector(),
+                    (required_right(request)?, item.aad()),
+                )
             };
-            each(invocation, jobs.iter().map(find))
+            collect_items(request, items.iter().map(find))
         };
-        let deadline = invocation.deadline;
-        let compute =
-            |permit: Permit<UseKeys>, found| self.uses(permit, deadline).run_all(jobs, found);
-        self.operations.perform(invocation, OperationInput { aad, bytes }, look, compute).await
+        let deadline = request.deadline;
+        let compute = |permit: Permit<UseKeys>, found| {
+            self.key_access(permit, deadline).run_all(items, found)
+        };
+        self.operations.perform(request, OperationInput { aad, bytes }, read, compute).await
     }
 }
 
 /// Checks the key's usage limits for a dry run. For a real operation, the state machine checks them
 /// when it applies the audit record.
 fn check_limits(
-    sight: &Sight<'_>,
+    authz: &AuthorizationContext<'_>,
     key: &model::Key,
-    uses: usize,
+    key_access: usize,
     bytes: usize,
 ) -> Result<(), Error> {
-    let left = model::view::key_usage(sight, key.id)?.left_of(key.life.limits);
-    let passes = |left: Option<u64>, asked: usize| left.is_some_and(|left| asked as u64 > left);
-    if passes(left.uses, uses) || passes(left.bytes, bytes) {
+    let left = model::view::key_usage(authz, key.id)?.remaining(key.life.limits);
+    let exceeds =
+        |left: Option<u64>, requested: usize| left.is_some_and(|left| requested as u64 > left);
+    if exceeds(left.uses, key_access) || exceeds(left.bytes, bytes) {
         Err(Error::LimitReached)
     } else {
         Ok(())
     }
 }
 
-impl Uses<'_> {
+impl KeyAccess<'_> {
     pub(crate) async fn run_all(
         mut self,
-        jobs: &[&dyn Job],
-        found: Vec<Result<Found, Error>>,
-    ) -> Result<Held<Performed>, Error> {
-        let mut held = Held::for_items(jobs.len());
-        for (job, found) in jobs.iter().zip(found) {
+        items: &[&dyn OperationItem],
+        found: Vec<Result<CandidateVersions, Error>>,
+    ) -> Result<PendingResult<VersionedOutput>, Error> {
+        let mut pending = PendingResult::with_capacity(items.len());
+        for (item, found) in items.iter().zip(found) {
             let found = match found {
                 Ok(found) => found,
-                Err(refusal) => {
-                    held.push(Err(refusal), None, None, 0);
+                Err(error) => {
+                    pending.push(Err(error), None, None, 0);
                     continue;
                 }
             };
-            let (usable, output) = self.run(*job, &found).await?;
-            let (result, id) = (output.map(|output| output.by(usable)), Some(usable.id()));
-            if job.what().operation() == Operation::Protect {
-                held.push(result, None, id, job.bytes());
+            let (usable, output) = self.run(*item, &found).await?;
+            let (result, id) =
+                (output.map(|output| output.with_version(usable)), Some(usable.id()));
+            if item.key_use().operation() == Operation::Protect {
+                pending.push(result, None, id, item.bytes());
             } else {
-                held.push(result, id, None, job.bytes());
+                pending.push(result, id, None, item.bytes());
             }
         }
-        Ok(held)
+        Ok(pending)
     }
 
     /// Tries the candidate key versions until one succeeds, and otherwise returns the newest
     /// version's result. The outer error is an HSM failure, which fails the whole request.
     pub(crate) async fn run<'f>(
         &mut self,
-        job: &dyn Job,
-        found: &'f Found,
-    ) -> Result<(&'f Usable, Result<Output, Error>), Error> {
+        item: &dyn OperationItem,
+        found: &'f CandidateVersions,
+    ) -> Result<(&'f UsableVersion, Result<OperationOutput, Error>), Error> {
         let mut first = None;
         for usable in found.iter() {
-            let output = match self.unwrapped(usable).await {
-                Ok(key) => job.run(usable, &key),
+            let output = match self.material(usable).await {
+                Ok(key) => item.run(usable, &key),
                 Err(Error::HsmUnavailable) => return Err(Error::HsmUnavailable),
                 Err(damaged) => Err(damaged),
             };
-            if !matches!(output, Ok(Output { is_invalid: true, .. }) | Err(Error::Cryptographic)) {
+            if !matches!(
+                output,
+                Ok(OperationOutput { is_invalid: true, .. }) | Err(Error::Cryptographic)
+            ) {
                 return Ok((usable, output));
             }
             first.get_or_insert((usable, output));
@@ -182,9 +197,9 @@ impl Uses<'_> {
 }
 
 /// Collects the per-item lookup results. In a dry run, one failing item fails the whole request.
-pub(crate) fn each<T>(
-    invocation: &Invocation,
+pub(crate) fn collect_items<T>(
+    request: &RequestContext,
     found: impl Iterator<Item = Result<T, Error>>,
 ) -> Result<Vec<Result<T, Error>>, Error> {
-    found.map(|item| if invocation.dry_run { item.map(Ok) } else { Ok(item) }).collect()
+    found.map(|item| if request.dry_run { item.map(Ok) } else { Ok(item) }).collect()
 }

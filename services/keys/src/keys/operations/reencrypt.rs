@@ -5,15 +5,17 @@ use std::sync::Arc;
 use model::Key;
 use model_types::limits::AAD_MAX;
 use model_types::{KeyName, KeyUse, Right};
-use pipeline::{Error, Held, Invocation, OperationInput, Permit, Sight, UseKeys};
+use pipeline::{
+    AuthorizationContext, Error, OperationInput, PendingResult, Permit, RequestContext, UseKeys,
+};
 use serde::{Deserialize, Serialize};
 
 use super::decrypt::DecryptItem;
 use super::encrypt::encrypt_under;
-use super::key_access::Uses;
-use super::perform::{Job, Output, Performed, Results, each};
-use super::select_versions::{Choice, Finder, Found, Usable};
-use crate::keys::{Keys, check, named, second};
+use super::key_access::KeyAccess;
+use super::perform::{ItemResults, OperationItem, OperationOutput, VersionedOutput, collect_items};
+use super::select_versions::{CandidateVersions, UsableVersion, VersionFinder, VersionSelector};
+use crate::keys::{KeyService, check, load_key, load_other_key};
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -25,37 +27,49 @@ pub struct ReencryptItem {
     pub to_aad: Option<Vec<u8>>,
 }
 
-impl Keys {
+impl KeyService {
     pub async fn reencrypt(
         &self,
-        invocation: &mut Invocation,
+        request: &mut RequestContext,
         name: &KeyName,
         items: &[ReencryptItem],
-    ) -> Results {
+    ) -> ItemResults {
         check::batch(items.len())?;
         let aad = items.iter().flat_map(|item| [&item.from.aad[..], item.aad()]).collect();
         let bytes = items.iter().map(|item| item.from.ciphertext.len()).sum();
-        let look = |sight: &Sight<'_>| {
-            let invocation = sight.request();
-            let (key, finder) = (Arc::new(named(sight, name)?), Finder::new(sight));
-            each(invocation, items.iter().map(|item| item.way(&finder, invocation, &key)))
+        let read = |authz: &AuthorizationContext<'_>| {
+            let request = authz.request();
+            let (key, finder) = (Arc::new(load_key(authz, name)?), VersionFinder::new(authz));
+            collect_items(
+                request,
+                items.iter().map(|item| item.find_versions(&finder, request, &key)),
+            )
         };
-        let deadline = invocation.deadline;
-        let compute = |permit: Permit<UseKeys>, found: Vec<Result<(Found, Found), Error>>| async move {
-            let (mut uses, mut held) = (self.uses(permit, deadline), Held::for_items(items.len()));
-            for (item, found) in items.iter().zip(found) {
-                match found {
-                    Ok((from, to)) => {
-                        let (from, opened) = uses.run(&item.from, &from).await?;
-                        let moved = uses.moved(item, opened, from, &to[0]).await;
-                        held.push(moved, Some(from.id()), Some(to[0].id()), item.from.bytes());
+        let deadline = request.deadline;
+        let compute =
+            |permit: Permit<UseKeys>,
+             found: Vec<Result<(CandidateVersions, CandidateVersions), Error>>| async move {
+                let (mut key_access, mut pending) =
+                    (self.key_access(permit, deadline), PendingResult::with_capacity(items.len()));
+                for (item, found) in items.iter().zip(found) {
+                    match found {
+                        Ok((from, to)) => {
+                            let (from, opened) = key_access.run(&item.from, &from).await?;
+                            let moved =
+                                key_access.encrypt_to_target(item, opened, from, &to[0]).await;
+                            pending.push(
+                                moved,
+                                Some(from.id()),
+                                Some(to[0].id()),
+                                item.from.bytes(),
+                            );
+                        }
+                        Err(error) => pending.push(Err(error), None, None, 0),
                     }
-                    Err(refusal) => held.push(Err(refusal), None, None, 0),
                 }
-            }
-            Ok(held)
-        };
-        self.operations.perform(invocation, OperationInput { aad, bytes }, look, compute).await
+                Ok(pending)
+            };
+        self.operations.perform(request, OperationInput { aad, bytes }, read, compute).await
     }
 }
 
@@ -65,39 +79,39 @@ impl ReencryptItem {
     }
 
     /// Finds the key versions that may decrypt the item, and the version that will encrypt it.
-    fn way(
+    fn find_versions(
         &self,
-        finder: &Finder<'_>,
-        invocation: &Invocation,
+        finder: &VersionFinder<'_>,
+        request: &RequestContext,
         key: &Arc<Key>,
-    ) -> Result<(Found, Found), Error> {
-        let from = self.from.find(finder, invocation, Some(key))?;
-        let asked = (Right::ReencryptTo, self.aad());
+    ) -> Result<(CandidateVersions, CandidateVersions), Error> {
+        let from = self.from.find(finder, request, Some(key))?;
+        let permission = (Right::ReencryptTo, self.aad());
         let to = match self.to_key.as_deref().map(KeyName::new) {
-            Some(Ok(to)) => second(finder.sight, &to, asked)?,
+            Some(Ok(to)) => load_other_key(finder.authz, &to, permission)?,
             Some(Err(_)) => {
                 return Err(Error::invalid_field("to_key", "`to_key` must be a valid key name"));
             }
             None => Arc::clone(key),
         };
-        let found = finder.find(&to, KeyUse::Encrypt, Choice::default(), asked)?;
+        let found = finder.find(&to, KeyUse::Encrypt, VersionSelector::default(), permission)?;
         check::length("to_aad", self.aad().len(), AAD_MAX)?;
         check::encryption_scheme(&to, None, self.aad())?;
         Ok((from, found))
     }
 }
 
-impl Uses<'_> {
-    async fn moved(
+impl KeyAccess<'_> {
+    async fn encrypt_to_target(
         &mut self,
         item: &ReencryptItem,
-        opened: Result<Output, Error>,
-        from: &Usable,
-        to: &Usable,
-    ) -> Result<Performed, Error> {
+        opened: Result<OperationOutput, Error>,
+        from: &UsableVersion,
+        to: &UsableVersion,
+    ) -> Result<VersionedOutput, Error> {
         let plaintext = opened?.secret.ok_or(Error::Cryptographic)?;
-        let key = self.unwrapped(to).await?;
-        let moved = Output::public(encrypt_under(to, &key, None, item.aad(), &plaintext)?);
-        Ok(Performed { is_compromised: from.is_compromised, ..moved.by(to) })
+        let key = self.material(to).await?;
+        let moved = OperationOutput::public(encrypt_under(to, &key, None, item.aad(), &plaintext)?);
+        Ok(VersionedOutput { is_compromised: from.is_compromised, ..moved.with_version(to) })
     }
 }

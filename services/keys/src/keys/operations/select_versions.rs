@@ -6,21 +6,21 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crypto::key::PublicKey;
-use model::{Key, KeyState, KeyVersion, Wrapped};
+use model::{Key, KeyState, KeyVersion, WrappedMaterial};
 use model_types::limits::TRIED_VERSIONS_MAX;
-use model_types::{KeyId, KeyUse, Operation, Right, Rule, State, Time, Version};
-use pipeline::{EntityKind, Error, Invocation, Sight};
+use model_types::{KeyId, KeyUse, Operation, Right, State, StateRule, Time, Version};
+use pipeline::{AuthorizationContext, EntityKind, Error, RequestContext};
 
 /// A key version, still wrapped, that the current request is allowed to use.
 #[derive(Clone, Debug)]
-pub struct Usable {
+pub struct UsableVersion {
     pub(crate) key: Arc<Key>,
     pub(crate) version: Version,
-    pub(crate) wrapped: Wrapped,
+    pub(crate) wrapped: WrappedMaterial,
     pub(crate) is_compromised: bool,
 }
 
-impl Usable {
+impl UsableVersion {
     pub(crate) fn id(&self) -> (KeyId, Version) {
         (self.key.id, self.version)
     }
@@ -32,15 +32,15 @@ impl Usable {
 
 /// Which key version a batch item requests.
 #[derive(Clone, Copy, Debug, Default, Eq, Ord, PartialEq, PartialOrd)]
-pub struct Choice {
+pub struct VersionSelector {
     pub(crate) version: Option<Version>,
     /// If no version is given, try every usable version, newest first, instead of only the primary.
     pub(crate) tries_all: bool,
     pub(crate) accepts_compromised: bool,
 }
 
-impl Choice {
-    pub(crate) fn of(version: Option<Version>) -> Self {
+impl VersionSelector {
+    pub(crate) fn exact_or_primary(version: Option<Version>) -> Self {
         Self { version, ..Self::default() }
     }
 
@@ -50,39 +50,39 @@ impl Choice {
 }
 
 /// The key versions to try for one batch item, in order. Never empty.
-pub(crate) type Found = Arc<[Usable]>;
+pub(crate) type CandidateVersions = Arc<[UsableVersion]>;
 
-type Question = (KeyId, KeyUse, Choice);
+type LookupKey = (KeyId, KeyUse, VersionSelector);
 
 /// Looks up usable key versions and checks the caller's permission for each. Lookups are cached,
 /// because the items of a batch usually need the same version.
-pub(crate) struct Finder<'a> {
-    pub(crate) sight: &'a Sight<'a>,
-    known: RefCell<BTreeMap<Question, Result<Found, Error>>>,
+pub(crate) struct VersionFinder<'a> {
+    pub(crate) authz: &'a AuthorizationContext<'a>,
+    cache: RefCell<BTreeMap<LookupKey, Result<CandidateVersions, Error>>>,
 }
 
-impl<'a> Finder<'a> {
-    pub(crate) fn new(sight: &'a Sight<'a>) -> Self {
-        Self { sight, known: RefCell::default() }
+impl<'a> VersionFinder<'a> {
+    pub(crate) fn new(authz: &'a AuthorizationContext<'a>) -> Self {
+        Self { authz, cache: RefCell::default() }
     }
 
     pub(crate) fn find(
         &self,
         key: &Arc<Key>,
         what: KeyUse,
-        choice: Choice,
+        selector: VersionSelector,
         (right, aad): (Right, &[u8]),
-    ) -> Result<Found, Error> {
-        let permit = |version| self.sight.permit_use(right, key, version, aad);
+    ) -> Result<CandidateVersions, Error> {
+        let permit = |version| self.authz.require_key_use(right, key, version, aad);
         // Check the permission even if the lookup fails, so that only authorized callers learn the
         // key's state.
         let found = self
-            .versions(key, what, choice)
-            .or_else(|refusal| permit(choice.version.unwrap_or(key.primary)).and(Err(refusal)))?;
+            .versions(key, what, selector)
+            .or_else(|error| permit(selector.version.unwrap_or(key.primary)).and(Err(error)))?;
         if let [only] = &*found {
             return permit(only.version).map(|()| found);
         }
-        let permitted: Found =
+        let permitted: CandidateVersions =
             found.iter().filter(|it| permit(it.version).is_ok()).cloned().collect();
         if permitted.is_empty() {
             permit(found[0].version).and(Err(Error::Forbidden))
@@ -93,19 +93,34 @@ impl<'a> Finder<'a> {
 
     /// Fails if the key or its primary version does not allow the operation.
     pub(crate) fn check(&self, key: &Arc<Key>, what: KeyUse) -> Result<(), Error> {
-        self.versions(key, what, Choice::default()).map(drop)
+        self.versions(key, what, VersionSelector::default()).map(drop)
     }
 
-    fn versions(&self, key: &Arc<Key>, what: KeyUse, choice: Choice) -> Result<Found, Error> {
-        let mut known = self.known.borrow_mut();
-        known.entry((key.id, what, choice)).or_insert_with(|| self.all(key, what, choice)).clone()
+    fn versions(
+        &self,
+        key: &Arc<Key>,
+        what: KeyUse,
+        selector: VersionSelector,
+    ) -> Result<CandidateVersions, Error> {
+        let mut known = self.cache.borrow_mut();
+        known
+            .entry((key.id, what, selector))
+            .or_insert_with(|| self.load_candidates(key, what, selector))
+            .clone()
     }
 
-    fn all(&self, key: &Arc<Key>, what: KeyUse, choice: Choice) -> Result<Found, Error> {
-        check_key(key, what, choice.accepts_compromised)?;
-        let one = |version| self.one(key, version, what.operation(), choice.accepts_compromised);
-        if choice.version.is_some() || !choice.tries_all {
-            return Ok([one(choice.version.unwrap_or(key.primary))?].into());
+    fn load_candidates(
+        &self,
+        key: &Arc<Key>,
+        what: KeyUse,
+        selector: VersionSelector,
+    ) -> Result<CandidateVersions, Error> {
+        check_key(key, what, selector.accepts_compromised)?;
+        let one = |version| {
+            self.load_usable(key, version, what.operation(), selector.accepts_compromised)
+        };
+        if selector.version.is_some() || !selector.tries_all {
+            return Ok([one(selector.version.unwrap_or(key.primary))?].into());
         }
         let (oldest, latest) = (key.decrypt_from().0, key.latest().0);
         if latest.saturating_sub(oldest) >= TRIED_VERSIONS_MAX {
@@ -113,22 +128,22 @@ impl<'a> Finder<'a> {
                 "the key has more than {TRIED_VERSIONS_MAX} versions to try: name one in `version`"
             ).into()));
         }
-        let found: Found = (oldest..=latest).rev().map(Version).flat_map(one).collect();
+        let found: CandidateVersions = (oldest..=latest).rev().map(Version).flat_map(one).collect();
         // If no version is usable, report the primary version's error, which is the most helpful.
         if found.is_empty() { Ok([one(key.primary)?].into()) } else { Ok(found) }
     }
 
-    fn one(
+    fn load_usable(
         &self,
         key: &Arc<Key>,
         version: Version,
         operation: Operation,
         accepts_compromised: bool,
-    ) -> Result<Usable, Error> {
-        let held = version_of(self.sight, key, version)?;
-        let state = state_at(&held, self.sight.now());
-        self.sight.holds_until(held.material_expires_at().filter(|at| *at > self.sight.now()));
-        if !passes(state, operation, accepts_compromised) {
+    ) -> Result<UsableVersion, Error> {
+        let stored = load_version(self.authz, key, version)?;
+        let state = state_at(&stored, self.authz.now());
+        self.authz.expire_at(stored.material_expires_at().filter(|at| *at > self.authz.now()));
+        if !state_allows(state, operation, accepts_compromised) {
             return Err(Error::wrong_version_state(version, state));
         }
         let (field, oldest) = if operation == Operation::Protect {
@@ -142,38 +157,38 @@ impl<'a> Finder<'a> {
         }
         let is_compromised = key.state == KeyState::Compromised || state == State::Compromised;
         let missing = || Error::wrong_version_state(version, State::PendingImport);
-        let wrapped = held.wrapped.ok_or_else(missing)?;
-        Ok(Usable { key: Arc::clone(key), version, wrapped, is_compromised })
+        let wrapped = stored.wrapped.ok_or_else(missing)?;
+        Ok(UsableVersion { key: Arc::clone(key), version, wrapped, is_compromised })
     }
 }
 
 /// The permission that the request's cryptographic operation requires.
-pub(crate) fn right_of(invocation: &Invocation) -> Result<Right, Error> {
-    invocation.action.right().ok_or_else(|| {
+pub(crate) fn required_right(request: &RequestContext) -> Result<Right, Error> {
+    request.action.right().ok_or_else(|| {
         Error::Internal("the cryptographic operation has no associated permission".into())
     })
 }
 
 /// Checks that the key's algorithm, purpose and lifecycle state allow the operation.
 pub(crate) fn check_key(key: &Key, what: KeyUse, accepts_compromised: bool) -> Result<(), Error> {
-    if !what.fits(key.algorithm, key.purpose) {
+    if !what.is_supported_by(key.algorithm, key.purpose) {
         let Key { algorithm, purpose, .. } = key;
         let why = format!("{algorithm} keys with the purpose {purpose} cannot {what}");
         return Err(Error::UnsupportedForKey(why));
     }
-    if passes(key.state.word(), what.operation(), accepts_compromised) {
+    if state_allows(key.state.kind(), what.operation(), accepts_compromised) {
         Ok(())
     } else {
-        Err(Error::of_key_state(key.state))
+        Err(Error::wrong_key_state(key.state))
     }
 }
 
-pub(crate) fn version_of(
-    sight: &Sight<'_>,
+pub(crate) fn load_version(
+    authz: &AuthorizationContext<'_>,
     key: &Key,
     version: Version,
 ) -> Result<KeyVersion, Error> {
-    sight.version(key.id, version)?.ok_or_else(|| {
+    authz.version(key.id, version)?.ok_or_else(|| {
         Error::not_found(
             EntityKind::KeyVersion,
             format!("version {version} of the key {}", key.name),
@@ -183,15 +198,15 @@ pub(crate) fn version_of(
 
 /// A key version's effective state. Imported material is unusable from its expiry time, even though
 /// it is deleted slightly later.
-pub(crate) fn state_at(held: &KeyVersion, now: Time) -> State {
-    let has_expired = held.material_expires_at().is_some_and(|at| at <= now);
-    if has_expired { State::PendingImport } else { held.state.word() }
+pub(crate) fn state_at(stored: &KeyVersion, now: Time) -> State {
+    let has_expired = stored.material_expires_at().is_some_and(|at| at <= now);
+    if has_expired { State::PendingImport } else { stored.state.kind() }
 }
 
-fn passes(state: State, operation: Operation, accepts_compromised: bool) -> bool {
+fn state_allows(state: State, operation: Operation, accepts_compromised: bool) -> bool {
     match state.rule(operation) {
-        Rule::Allowed => true,
-        Rule::IfAccepted => accepts_compromised,
-        Rule::Refused => false,
+        StateRule::Allowed => true,
+        StateRule::IfAccepted => accepts_compromised,
+        StateRule::Denied => false,
     }
 }

@@ -1,14 +1,14 @@
 //! Signs and verifies messages and digests.
 
 use crypto::key::Key;
-use crypto::key::Signed;
+use crypto::key::SigningInput;
 use model_types::limits::{CONTEXT_MAX, PLAINTEXT_MAX};
 use model_types::{Encoding, KeyUse, Scheme, Version};
 use pipeline::Error;
 use serde::{Deserialize, Serialize};
 
-use super::perform::{Job, Output};
-use super::select_versions::{Choice, Usable};
+use super::perform::{OperationItem, OperationOutput};
+use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::check;
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -39,14 +39,14 @@ pub struct VerifyItem {
 }
 
 impl SignItem {
-    fn signed(&self) -> Signed<'_> {
+    fn signed(&self) -> SigningInput<'_> {
         match &self.what {
-            Signable::Message(message) => Signed::Message(message),
-            Signable::Digest(digest) => Signed::Digest(digest),
+            Signable::Message(message) => SigningInput::Message(message),
+            Signable::Digest(digest) => SigningInput::Digest(digest),
         }
     }
 
-    fn form(&self, key: &model::Key) -> Result<(Scheme, Encoding), Error> {
+    fn scheme_and_encoding(&self, key: &model::Key) -> Result<(Scheme, Encoding), Error> {
         // A JWS must use the algorithm that the key's JWK announces.
         let announced = || key.jws_scheme().filter(|_| self.encoding == Some(Encoding::Jws));
         let scheme = self.scheme.or_else(announced);
@@ -55,13 +55,13 @@ impl SignItem {
     }
 }
 
-impl Job for SignItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for SignItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Sign
     }
 
-    fn choice(&self) -> Choice {
-        Choice::of(self.version)
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::exact_or_primary(self.version)
     }
 
     fn bytes(&self) -> usize {
@@ -70,7 +70,7 @@ impl Job for SignItem {
     }
 
     fn check(&self, key: &model::Key) -> Result<(), Error> {
-        let (scheme, _) = self.form(key)?;
+        let (scheme, _) = self.scheme_and_encoding(key)?;
         match (&self.what, scheme.digest()) {
             (Signable::Message(message), _) => {
                 check::length("message", message.len(), PLAINTEXT_MAX)?;
@@ -97,21 +97,22 @@ impl Job for SignItem {
         check::length("context", self.context.len(), CONTEXT_MAX)
     }
 
-    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
-        let (scheme, encoding) = self.form(&usable.key)?;
-        let signature =
-            key.sign(scheme, self.signed(), &self.context, encoding).map_err(check::failed)?;
-        Ok(Output { scheme: Some(scheme), ..Output::public(signature) })
+    fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
+        let (scheme, encoding) = self.scheme_and_encoding(&usable.key)?;
+        let signature = key
+            .sign(scheme, self.signed(), &self.context, encoding)
+            .map_err(check::crypto_error)?;
+        Ok(OperationOutput { scheme: Some(scheme), ..OperationOutput::public(signature) })
     }
 }
 
-impl Job for VerifyItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for VerifyItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Verify
     }
 
-    fn choice(&self) -> Choice {
-        Choice::any(self.version, self.accept_compromised)
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::any(self.version, self.accept_compromised)
     }
 
     fn bytes(&self) -> usize {
@@ -122,10 +123,10 @@ impl Job for VerifyItem {
         self.signed.check(key)
     }
 
-    fn run(&self, usable: &Usable, _: &Key) -> Result<Output, Error> {
+    fn run(&self, usable: &UsableVersion, _: &Key) -> Result<OperationOutput, Error> {
         let Self { signed, signature, .. } = self;
-        let (scheme, encoding) = signed.form(&usable.key)?;
-        Ok(Output::verdict(usable.public()?.verify(
+        let (scheme, encoding) = signed.scheme_and_encoding(&usable.key)?;
+        Ok(OperationOutput::verdict(usable.public()?.verify(
             scheme,
             signed.signed(),
             &signed.context,

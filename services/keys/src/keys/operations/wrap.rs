@@ -7,8 +7,8 @@ use model_types::{Family, KeyUse, Scheme, Version};
 use pipeline::Error;
 use serde::{Deserialize, Serialize};
 
-use super::perform::{Job, Output};
-use super::select_versions::{Choice, Usable};
+use super::perform::{OperationItem, OperationOutput};
+use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::check;
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -32,13 +32,13 @@ pub(crate) fn scheme_of(key: &model::Key, asked: Option<Scheme>) -> Result<Schem
     check::one_of("scheme", key, key.algorithm.wrapping_schemes(), asked)
 }
 
-impl Job for WrapItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for WrapItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Wrap
     }
 
-    fn choice(&self) -> Choice {
-        Choice::default()
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::default()
     }
 
     fn bytes(&self) -> usize {
@@ -53,19 +53,19 @@ impl Job for WrapItem {
         scheme_of(key, self.scheme).map(drop)
     }
 
-    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+    fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
         let wrapped = key.wrap(scheme_of(&usable.key, self.scheme)?, &[], &self.material);
-        wrapped.map(Output::public).map_err(check::failed)
+        wrapped.map(OperationOutput::public).map_err(check::crypto_error)
     }
 }
 
-impl Job for UnwrapItem {
-    fn what(&self) -> KeyUse {
+impl OperationItem for UnwrapItem {
+    fn key_use(&self) -> KeyUse {
         KeyUse::Unwrap
     }
 
-    fn choice(&self) -> Choice {
-        Choice::any(self.version, self.accept_compromised)
+    fn version_selector(&self) -> VersionSelector {
+        VersionSelector::any(self.version, self.accept_compromised)
     }
 
     fn bytes(&self) -> usize {
@@ -77,12 +77,14 @@ impl Job for UnwrapItem {
         scheme_of(key, self.scheme).map(drop)
     }
 
-    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+    fn run(&self, usable: &UsableVersion, key: &Key) -> Result<OperationOutput, Error> {
         let material = key.algorithm().material();
         let is_hybrid =
             material.family == Family::Rsa && self.wrapped.len() > material.bytes.into();
         let scheme =
             scheme_of(&usable.key, self.scheme.or(is_hybrid.then_some(Scheme::RsaAesKwp)))?;
-        key.unwrap(scheme, &[], &self.wrapped).map(Output::secret).map_err(|_| Error::Cryptographic)
+        key.unwrap(scheme, &[], &self.wrapped)
+            .map(OperationOutput::secret)
+            .map_err(|_| Error::Cryptographic)
     }
 }
