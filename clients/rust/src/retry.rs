@@ -321,6 +321,7 @@ fn classify_error(error: &hyper_util::client::legacy::Error) -> AttemptError {
     while let Some(cause) = source {
         why = cause.to_string();
         canceled |= cause.downcast_ref::<hyper::Error>().is_some_and(hyper::Error::is_canceled);
+        canceled |= cause.downcast_ref().is_some_and(is_after_graceful_shutdown);
         if let Some(tls) = tls_error(cause) {
             trust |= not_trusted(tls);
             unknown_ca |= is_unknown_ca(tls);
@@ -337,6 +338,12 @@ fn classify_error(error: &hyper_util::client::legacy::Error) -> AttemptError {
     } else {
         AttemptError::Unknown(why)
     }
+}
+
+/// Whether the server's GOAWAY frame excluded the request, which guarantees that it was not
+/// processed (RFC 9113, section 8.7).
+fn is_after_graceful_shutdown(error: &h2::Error) -> bool {
+    error.is_go_away() && error.is_remote() && error.reason() == Some(h2::Reason::NO_ERROR)
 }
 
 /// Extracts a rustls error, looking inside nested `io::Error`s, which do not expose it through

@@ -105,16 +105,23 @@ impl TestCaller {
         uid(&self.principal)
     }
 
-    /// Sends `call`, such as `GET /v1/keys`, with `body` unless it is `null`. Retries only on 503,
-    /// which means that the request had no effect.
+    /// Sends `call`, such as `GET /v1/keys`, with `body` unless it is `null`. Retries only if the
+    /// request had no effect: after a 503, or if it was not sent.
     pub(crate) fn send(&self, call: &str, body: Value) -> BoxFuture<'static, TestResponse> {
         let (client, call) = (self.client.clone(), call.to_owned());
         Box::pin(async move {
             let give_up = Instant::now() + REQUEST_TIMEOUT;
             loop {
                 let sent = client.send(request(&call, &body)).await;
-                let response = sent.unwrap_or_else(|error| panic!("{call}: {error}"));
-                if response.status != 503 || Instant::now() > give_up {
+                let had_no_effect = match &sent {
+                    Ok(response) => response.status == 503,
+                    // A node closes the shared connection after it rejects a client certificate.
+                    Err(error) => {
+                        matches!(error, client::Error::Unreachable { maybe_done: false, .. })
+                    }
+                };
+                if !had_no_effect || Instant::now() > give_up {
+                    let response = sent.unwrap_or_else(|error| panic!("{call}: {error}"));
                     return TestResponse::new(call, response);
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;

@@ -1,5 +1,6 @@
 //! Tests the client against mock nodes that fail in scripted ways.
 
+mod go_away;
 mod proxy;
 mod renewal;
 
@@ -32,6 +33,8 @@ enum MockReply {
     Keys,
     /// Returns a one-hour session whose token is `s` followed by the request number.
     Session,
+    /// Sends an HTTP/2 GOAWAY frame that names this stream as the last one processed.
+    GoAway(u8),
     HangUp,
     Hang,
     Nonsense,
@@ -88,6 +91,9 @@ impl MockNode {
                 let (acceptor, script, record) = (acceptor.clone(), script.clone(), record.clone());
                 tokio::spawn(async move {
                     let Ok(tls) = acceptor.accept(tcp).await else { return };
+                    if let MockReply::GoAway(last_stream) = script[0] {
+                        return go_away::serve(tls, last_stream).await;
+                    }
                     let service = service_fn(move |request| {
                         answer(script.clone(), record.clone(), connection, request)
                     });
@@ -162,7 +168,7 @@ async fn answer(
             json(200, format!(r#"{{"token":"s{nth}","expires_at":"{end}",{rest}}}"#))
         }
         MockReply::Nonsense => json(200, "<html>".to_owned()),
-        MockReply::HangUp => Err(std::io::Error::other("hangs up")),
+        MockReply::HangUp | MockReply::GoAway(_) => Err(std::io::Error::other("hangs up")),
         MockReply::Hang => {
             std::future::pending::<Infallible>().await;
             unreachable!("pending never ends")
