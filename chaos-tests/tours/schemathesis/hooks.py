@@ -28,9 +28,9 @@ REASONS = [
     ("invalid_argument", "in the future|to a later time|added later|`draft_algorithms`"),
     ("invalid_argument", r"the primary version|`digest` has \d+ bytes"),
     # What one field allows of another is said in words: generators of clients do not read such conditions.
-    ("invalid_argument", r"`purpose`: a key of|after `activate_at`|less than `period`|needs a `period`"),
+    ("invalid_argument", r"`purpose` must be|after `activate_at`|less than `period`|needs a `period`"),
     ("invalid_argument", "`exportable` contradicts `export`"),
-    ("malformed", "signature` is standard base64; for `jws`"),
+    ("malformed", "signature` must be standard base64"),
     # Texts with a grammar of their own.
     ("malformed", "`public_key`"),
     ("invalid_argument", "PEM|the subject|alternative name"),
@@ -42,11 +42,11 @@ REASONS = [
     ("invalid_argument", r"`transport\.(framing` is not for|header` (needs a value|must not be))"),
     # Which fields go with which method of a login, or with which kind of issuer.
     ("malformed", "the methods `jwt` and `kubernetes` take"),
-    ("invalid_argument", "would do nothing for this issuer|`audiences` needs|is from 1s to"),
+    ("invalid_argument", "would do nothing for this issuer|`audiences` needs"),
     # Names that mean something else, or nothing, in this cluster.
-    ("invalid_argument", "that does not exist|no machine|can not call|`operator` is a role of the cluster"),
-    ("invalid_argument", "`schema` is the path|`machine` names machines"),
-    ("invalid_argument", "this credential is no session|`(recipient|public_key)` is no valid public key"),
+    ("invalid_argument", "that does not exist|no machine|cannot authenticate|`operator` is a cluster-wide role"),
+    ("invalid_argument", "must not be `schema`|`machine` names machines"),
+    ("invalid_argument", "this credential is not a session|`(recipient|public_key)` (is not|must be) a valid"),
     ("invalid_argument", "takes too long with these policies"),
     # A JWK may have members of any kind, but no number is larger than a double.
     ("malformed", r"`keys\[.*number out of range"),

@@ -183,7 +183,7 @@ fn pkcs11_pin_and_accept_settings_are_validated() {
         ("pin_file = \"/p\"\naccept = []", "expected a list of one or more strings"),
         (
             "pin_file = \"/p\"\naccept = [\"all\"]",
-            "\"all\" is nothing that can be accepted; there are unenforced-templates, kek-in-memory",
+            "unknown weakness \"all\"; it must be one of unenforced-templates, kek-in-memory",
         ),
     ] {
         let reasons = reasons(&with(text));

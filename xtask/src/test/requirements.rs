@@ -77,7 +77,7 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
             "a_cluster_of_0_1_is_upgraded_and_back",
             "the_released_chart_is_upgraded_under_load",
             "volumes_of_the_release_come_up",
-            "volumes_that_the_release_has_filled",
+            "nearly_full_volumes_keep_serving_after_an_upgrade",
         ],
         provide: |_| Ok(variables([released::build(V0_1)?])),
     },
@@ -98,7 +98,7 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     },
     Requirement {
         tier: Tier::Full,
-        tests: &["generated_clients_for_typescript_and_go", "schemathesis_finds_the_document_true"],
+        tests: &["generated_typescript_and_go_clients_work", "schemathesis_finds_the_document_true"],
         provide: |_| Ok(variables(openapi::tools()?)),
     },
     Requirement {

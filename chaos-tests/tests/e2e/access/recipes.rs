@@ -376,7 +376,7 @@ async fn a_revocation_says_what_stays(fixture: &ShellFixture) {
     );
     assert_contains_all(
         &fixture.admin("strongroom issuer delete corp", 0).await,
-        &["next issuer of this name"],
+        &["any new issuer with this name"],
     );
 }
 
@@ -400,7 +400,7 @@ async fn a_ca_is_refused_where_it_is_shown(fixture: &ShellFixture) {
     assert!(!fixture.caller(whoami, 0).await.contains("warning"));
     assert_contains_all(
         &fixture.admin("strongroom credential refuse team.pem", 0).await,
-        &["chains that contain it"],
+        &["Chains that contain it"],
     );
     for command in [whoami, &whoami.replace("whoami", "login --certificate")] {
         let refused = fixture.caller(command, 2).await;

@@ -264,7 +264,7 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     let pruned = format!("leaves 6 to {} were pruned", segment - 1);
     assert!(first_warning(&cluster, "audit tail --after-leaf 5").contains(&pruned));
     let early = first_warning(&cluster, "audit tail --after-leaf 99999999");
-    assert!(early.contains("nothing comes before leaf 99999999"), "{early}");
+    assert!(early.contains("until it grows past leaf 99999999"), "{early}");
     let reversed = run_cli(&cluster, "audit search --from 1m --to 1h", 1);
     assert!(reversed.contains("`--from` is later than `--to`"), "{reversed}");
     let exported = run_cli(&cluster, "audit export --tiles rest --to 99999999", 0);

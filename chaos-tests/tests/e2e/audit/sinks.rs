@@ -140,8 +140,8 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
         );
     };
     for (kind, options, why) in [
-        ("file", json!({"path": outside}), "below the folder"),
-        ("file", json!({"path": "../node.json"}), "below the folder"),
+        ("file", json!({"path": outside}), "inside the directory"),
+        ("file", json!({"path": "../node.json"}), "inside the directory"),
         ("file", json!({"path": "a", "keep": 0}), "from 1 to 1000"),
         ("file", json!({"url": url}), "not for the kind file"),
         ("webhook", json!({"url": url}), "`options.secret` must be given"),

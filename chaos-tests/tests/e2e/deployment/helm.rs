@@ -211,7 +211,7 @@ async fn bootstrap_two_voters() -> Kubernetes {
         until("the founding", INSTALL_TIMEOUT, || logged("this node founds the cluster")).await;
         kube.set_partitioned(2, true).await;
         let was_quicker = || changed(&format!("{NAME}-2"));
-        let two_vote = || logged("a member votes") && changed("lineage");
+        let two_vote = || logged("promoting a learner to voter") && changed("lineage");
         until("two voters", INSTALL_TIMEOUT, || two_vote() || was_quicker()).await;
         if !was_quicker() {
             return kube;

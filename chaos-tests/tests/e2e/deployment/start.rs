@@ -113,7 +113,7 @@ const ROWS: &[Row] = &[
         ..row(
             "a library that is not there",
             |it, _, _| set(it, "hsm", "module", "/nonexistent/libhsm.so"),
-            &["the PKCS#11 module /nonexistent/libhsm.so can not be loaded"],
+            &["the PKCS#11 module /nonexistent/libhsm.so cannot be loaded"],
         )
     },
     Row {
@@ -121,7 +121,7 @@ const ROWS: &[Row] = &[
         ..row(
             "a library that is none",
             |it, home, _| set(it, "hsm", "module", &home.config.to_string_lossy()),
-            &["config.toml can not be loaded"],
+            &["config.toml cannot be loaded"],
         )
     },
     Row {

@@ -46,7 +46,7 @@ const SLED: &str = "*/replica/state/gen-*/db";
 const SNAPSHOT: &str = "*/replica/snapshots/*";
 const EIO: &str = "Input/output error";
 const NO_SPACE: &str = "No space left on device";
-const REPLICA_STOPPED: &str = "the replica can not go on";
+const REPLICA_STOPPED: &str = "the replica cannot continue";
 
 /// The disk fault cases. A default run uses only the first `CHAOS_FAULTS` of them.
 #[rustfmt::skip]

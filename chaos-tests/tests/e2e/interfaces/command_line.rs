@@ -62,7 +62,7 @@ async fn a_person_is_asked_before_a_key_is_destroyed(cluster: &DevCluster) {
         run_with_input(command.into_std(), answer)
     };
     let (status, seen) = asked("no");
-    assert!(!status.success() && seen.contains("can not be read afterwards"), "{seen}");
+    assert!(!status.success() && seen.contains("will become unreadable"), "{seen}");
     assert!(stdout(&run_cli(cluster, "key show letters").await).contains("enabled"));
     let (status, seen) = asked("yes");
     assert!(status.success() && seen.contains("destroys at"), "{seen}");

@@ -125,7 +125,7 @@ async fn one_node_is_killed_and_restarted() {
 
     assert_fails(&type_in(&["kill", "n4"]).await, "there is no node \"n4\", but n1, n2, n3");
     assert_succeeds(&type_in(&["kill", "n2"]).await, "n2 is killed");
-    assert_fails(&type_in(&["kill", "n2"]).await, "n2 does not run");
+    assert_fails(&type_in(&["kill", "n2"]).await, "n2 is not running");
     let id = cluster.nodes[1].id.to_string();
     assert_succeeds(&type_in(&["restart", &id]).await, "n2 serves");
     cluster.await_serving(1).await;

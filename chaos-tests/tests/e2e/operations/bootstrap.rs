@@ -214,7 +214,7 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
     fixture.start(2);
     let log = fixture.homes[2].folder.join("server.log");
     let give_up = Instant::now() + WAIT_TIMEOUT;
-    while !fs::read_to_string(&log).unwrap_or_default().contains("admits nobody by itself") {
+    while !fs::read_to_string(&log).unwrap_or_default().contains("no longer admits nodes automatically") {
         assert!(Instant::now() < give_up, "n3 does not say why it stays out");
         sleep(Duration::from_millis(50)).await;
     }

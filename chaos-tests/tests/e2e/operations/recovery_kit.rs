@@ -58,7 +58,7 @@ async fn a_kit_is_made_drilled_and_dropped() {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let drilled = cluster.run_cli(&arguments).await;
     assert!(
-        output_text(&drilled).contains("wraps nothing to the kit"),
+        output_text(&drilled).contains("is not registered with this cluster"),
         "{}",
         output_text(&drilled)
     );

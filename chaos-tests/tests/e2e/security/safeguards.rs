@@ -35,7 +35,7 @@ async fn a_short_wait_needs_signatures(cluster: &DevCluster) {
         (&["--development", "true"], 2, "need the signatures"),
         (&[wait, "3h"], 0, "3h"),
         (&[wait, "1h", "--operator-key", &key, "--change", &file], 0, "1h"),
-        (&[wait, "0s", "--operator-key", &key, "--change", &file], 1, "about another change"),
+        (&[wait, "0s", "--operator-key", &key, "--change", &file], 1, "for another change"),
         (&["--operator-key", &key, "--change", &file], 1, "nothing is signed"),
         (&[wait, "5m", "--operator-key", &key], 0, "5m"),
     ] {

@@ -118,7 +118,7 @@ fn errors_report_position_and_cause() {
         (Cluster, by(&format!(r#"== Token::"{}""#, TOKEN.to_uppercase())), "Token", "lower-case"),
         (Cluster, on(r#"== Key::"pan""#), "Key", "use resource.name"),
         (Cluster, on(r#"in Cluster::"prod""#), "Cluster", r#"Cluster::"cluster""#),
-        (Cluster, on(r#"in Namespace::"Shop""#), "Namespace", "small letters"),
+        (Cluster, on(r#"in Namespace::"Shop""#), "Namespace", "lowercase letters"),
         (Namespace, on(r#"in Namespace::"bank""#), "Namespace", "another namespace"),
         (Key, on(r#"is Key in Namespace::"bank""#), "Namespace", "another namespace"),
         (Cluster, by(r#"== Group::"corp/ops""#), "permit", "write `principal in`"),
