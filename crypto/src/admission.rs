@@ -49,6 +49,7 @@ pub enum AdmissionFileError {
 }
 
 impl OperatorsFile {
+    /// Formats the operator keys and threshold as the text of an operators file.
     pub fn to_text(&self) -> String {
         let mut text = format!(
             "# The operators of a Strongroom cluster: whoever signs for as many as the threshold\n\
@@ -61,6 +62,7 @@ impl OperatorsFile {
         text
     }
 
+    /// Parses an operators file, which must have a threshold and at least one operator.
     pub fn parse(text: &str) -> Result<Self, AdmissionFileError> {
         let (mut threshold, mut operators) = (None, Vec::new());
         for (line, name, value) in lines(text)? {
@@ -84,6 +86,7 @@ impl OperatorsFile {
 }
 
 impl GrantFile {
+    /// Formats the admission grant as the text of a grant file.
     pub fn to_text(&self) -> String {
         let mut text = String::from(
             "# Signed by operators: whoever has the shared secret of the installation is admitted,\n\
@@ -103,6 +106,7 @@ impl GrantFile {
         text
     }
 
+    /// Parses a grant file without verifying its signatures.
     pub fn parse(text: &str) -> Result<Self, AdmissionFileError> {
         let (mut statement, mut file) = (None, Self::default());
         for (line, name, value) in lines(text)? {

@@ -69,8 +69,8 @@ impl FromStr for Recipient {
         if !probe.was_contributory() {
             return Err(RecipientError::Weak);
         }
-        let hrp = bech32::Hrp::parse("age").expect("it is a prefix");
-        let text = bech32::encode::<bech32::Bech32>(hrp, &raw).expect("it is short");
+        let hrp = bech32::Hrp::parse("age").expect("`age` is a valid Bech32 prefix");
+        let text = bech32::encode::<bech32::Bech32>(hrp, &raw).expect("32 bytes fit in Bech32");
         text.parse().map(Self).map_err(|_| RecipientError::Malformed)
     }
 }
@@ -173,6 +173,7 @@ impl<W: Write> EncryptingWriter<W> {
         self.head + bytes + bytes.div_ceil(CHUNK_LEN).max(1) * TAG_LEN
     }
 
+    /// Writes the final encrypted chunk and returns the underlying writer.
     pub fn finish(self) -> io::Result<W> {
         self.stream.finish().map(|counted| counted.target)
     }
@@ -225,7 +226,7 @@ pub enum OpenError {
 }
 
 impl From<DecryptError> for OpenError {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "whatever else is wrong, it is no backup")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all other errors mean an invalid header")]
     fn from(error: DecryptError) -> Self {
         match error {
             DecryptError::NoMatchingKeys => Self::OtherRecipients,
@@ -242,6 +243,7 @@ impl From<DecryptError> for OpenError {
 pub struct DecryptingReader<R: Read>(StreamReader<BufReader<R>>);
 
 impl<R: Read> DecryptingReader<R> {
+    /// Reads the backup's age header and decrypts it with one of `identities`.
     pub fn start(identities: &Identities, source: R) -> Result<Self, OpenError> {
         let decryptor = Decryptor::new_buffered(BufReader::with_capacity(BUFFER_LEN, source));
         let each = identities.0.iter().map(|identity| identity as &dyn age::Identity);
@@ -251,7 +253,7 @@ impl<R: Read> DecryptingReader<R> {
 }
 
 impl<R: Read> Read for DecryptingReader<R> {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "other errors are as the source gave them")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other I/O errors pass through unchanged")]
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let damaged = |what: &str| io::Error::new(io::ErrorKind::InvalidData, what);
         self.0.read(buffer).map_err(|error| match error.kind() {
@@ -277,7 +279,7 @@ mod tests {
         let length = encrypting.length(plaintext.len() as u64);
         encrypting.write_all(plaintext).unwrap();
         let file = encrypting.finish().unwrap();
-        assert_eq!(file.len() as u64, length, "the length is told beforehand");
+        assert_eq!(file.len() as u64, length, "the predicted length must be exact");
         file
     }
 

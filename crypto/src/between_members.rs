@@ -11,10 +11,12 @@ use zeroize::Zeroizing;
 
 use crate::SecretBytes;
 
+/// Serializes a secret as plaintext bytes. Use only for messages between cluster members.
 pub fn serialize<S: Serializer>(secret: &SecretBytes, serializer: S) -> Result<S::Ok, S::Error> {
     secret.expose(|bytes| serializer.serialize_bytes(bytes))
 }
 
+/// Deserializes bytes into a secret that is zeroized on drop.
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SecretBytes, D::Error> {
     deserializer.deserialize_byte_buf(Bytes)
 }

@@ -7,6 +7,7 @@ use model_types::HashAlgorithm;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
+/// Returns the digest of `message` under the given hash algorithm.
 pub fn hash(algorithm: HashAlgorithm, message: &[u8]) -> Vec<u8> {
     digest::digest(function(algorithm), message).as_ref().to_vec()
 }

@@ -81,6 +81,7 @@ impl Key {
         self.algorithm
     }
 
+    /// Returns the key material in its compact storage form.
     pub fn stored(&self) -> &SecretBytes {
         &self.stored
     }
@@ -89,6 +90,7 @@ impl Key {
         self.stored
     }
 
+    /// Returns the public key. Fails for a symmetric or corrupt key.
     pub fn public(&self) -> Result<PublicKey, CryptoError> {
         let raw = match self.expanded(self.algorithm.has_public_key(), "have a public key")? {
             ParsedKey::Rsa(key) => key.public(),
@@ -125,6 +127,7 @@ impl Key {
         signature.ok_or(CryptoError::Library("sign"))
     }
 
+    /// Computes the full-length HMAC of `message`. Fails if this is not an HMAC key.
     pub fn mac(&self, message: &[u8]) -> Result<Vec<u8>, CryptoError> {
         let is_hmac = self.algorithm.family() == Family::Hmac;
         let ParsedKey::Hmac(key) = self.expanded(is_hmac, "make a MAC")? else {
@@ -139,6 +142,7 @@ impl Key {
         matches!(self.expand(), Some(ParsedKey::Hmac(key)) if hmac::verify(key, message, mac).is_ok())
     }
 
+    /// Decrypts an RSA-OAEP ciphertext that has an empty label.
     pub fn decrypt_oaep(
         &self,
         scheme: Scheme,

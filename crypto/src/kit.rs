@@ -34,6 +34,7 @@ pub struct KitPrivateKey {
 }
 
 impl KitPrivateKey {
+    /// Generates a recovery kit with a random ID and a new RSA-3072 key.
     pub fn generate() -> Result<Self, CryptoError> {
         let mut id = [0; 16];
         crate::random(&mut id)?;

@@ -3,7 +3,7 @@
 //!
 //! One fixed-size mapping is divided into blocks, and each secret occupies contiguous blocks. The
 //! caller decides what to do with a secret that does not fit.
-#![expect(unsafe_code, reason = "no safe interface maps, locks and reads memory of our own")]
+#![expect(unsafe_code, reason = "mmap, mlock and madvise have no safe interface")]
 
 use std::ffi::c_void;
 use std::io;
@@ -156,7 +156,7 @@ mod tests {
         assert_eq!((one.bytes(), two.bytes()), (&[1; 32][..], &[2; 100][..]));
         assert!(vault.store(&[3; 65]).is_none(), "one block is left");
         let three = vault.store(&[3; 64]).unwrap();
-        assert!(vault.store(&[]).is_none(), "even nothing takes a block");
+        assert!(vault.store(&[]).is_none(), "an empty secret also needs a block");
         let start = two.start();
         drop(two);
         // SAFETY: the mapping is still alive, and the freed blocks have not been reallocated.

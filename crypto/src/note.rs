@@ -21,6 +21,7 @@ const POINT_BYTES: usize = 65;
 pub struct LogSigner(SigningKey);
 
 impl LogSigner {
+    /// Creates a signer from an Ed25519 seed. Returns `None` unless the seed has 32 bytes.
     pub fn new(seed: &SecretBytes) -> Option<Self> {
         seed.expose(|seed| SigningKey::try_from(seed).ok()).map(Self)
     }
@@ -106,6 +107,8 @@ impl Verifier {
         format!("\u{2014} {} {}\n", self.name, STANDARD.encode([&self.id, signature].concat()))
     }
 
+    /// Returns whether `signature` is this key's valid signature or cosignature over the checkpoint
+    /// `text`.
     pub fn verifies(&self, text: &str, signature: &[u8]) -> bool {
         let ed25519 = |key: &VerifyingKey, text: &str, signature| {
             Signature::from_slice(signature)
@@ -159,6 +162,7 @@ impl Verifier {
         own.filter(|signature| self.verifies(text, signature))
     }
 
+    /// Returns whether the signed note contains a valid signature by this key.
     pub fn has_signed(&self, note: &str) -> bool {
         note.rfind("\n\n")
             .and_then(|end| self.find_signature(&note[end..], &note[..=end]))
@@ -166,8 +170,9 @@ impl Verifier {
     }
 }
 
-/// Many witnesses publish a plain Ed25519 key (type 0x01), but cosign under the id of the same key with type 0x04.
-/// Returns that form, or any other text unchanged.
+/// Converts a witness's plain Ed25519 verifier key (signed-note type 0x01) to a cosignature key
+/// (type 0x04). Many witnesses publish the former but sign under the ID of the latter. Any other
+/// text is returned unchanged.
 pub fn cosigner_vkey(vkey: &str) -> String {
     let Some(Verifier { name, key: PublicKey::Log(key), .. }) = Verifier::parse(vkey) else {
         return vkey.to_owned();

@@ -1,8 +1,9 @@
-//! The secret that auto-bootstrap nodes share, and the keys derived from it.
+//! The secret shared by nodes that form a cluster automatically (auto-bootstrap), and the keys
+//! derived from it.
 //!
 //! A node with the secret can join and receive the KEK, so protect it like an HSM PIN. Derived keys
-//! are bound to a lineage, so keys from one cluster are useless in another that uses the same
-//! secret.
+//! are bound to the cluster's lineage ID, so keys from one cluster are useless in another that uses
+//! the same secret.
 
 use std::fmt;
 
@@ -41,17 +42,19 @@ impl SharedSecret {
         Ok(Self(SecretBytes::from_zeroizing(Zeroizing::new(text.as_bytes().to_vec()))))
     }
 
-    /// Derives the temporary operator key that a cluster uses until real operators take over.
+    /// Derives the temporary operator signing key that an automatically bootstrapped cluster uses
+    /// until its operators register their own keys.
     pub fn operator(&self, lineage: &[u8; 16]) -> OperatorKey {
         OperatorKey::from_seed(&self.derive("operator", lineage))
     }
 
-    /// Derives the admission grant's signing key, which admits the expected members.
+    /// Derives the key that signs the admission of new members during auto-bootstrap.
     pub fn grant_key(&self, lineage: &[u8; 16]) -> OperatorKey {
         OperatorKey::from_seed(&self.grant_key_seed(lineage))
     }
 
-    /// Derives the seed of the admission grant's key, which is embedded in the join token.
+    /// Derives the Ed25519 seed of the key that signs member admissions. The join token embeds this
+    /// seed.
     pub fn grant_key_seed(&self, lineage: &[u8; 16]) -> Zeroizing<[u8; 32]> {
         self.derive("admitting", lineage)
     }
@@ -84,11 +87,11 @@ impl fmt::Debug for SharedSecret {
     }
 }
 
-/// Returns the ID of the auto-bootstrap join token. It depends only on the lineage, so it can be
-/// recognized without the secret.
+/// Returns the ID of the join token used for auto-bootstrap. It depends only on the cluster's
+/// lineage ID, so it can be recognized without the shared secret.
 pub fn join_token(lineage: &[u8; 16]) -> [u8; 16] {
     let digest = sha256_parts(&[b"strongroom.installation.join-token", lineage]);
-    digest[..16].try_into().expect("it is longer")
+    digest[..16].try_into().expect("a SHA-256 digest has 32 bytes")
 }
 
 #[cfg(test)]

@@ -48,6 +48,7 @@ impl SignedStatement {
         Self { label: label.to_owned(), statement, signatures: BTreeMap::new() }
     }
 
+    /// Adds an operator's signature to the statement.
     pub fn sign(&mut self, key: &OperatorKey) {
         let signature = key.sign(&self.label, &self.statement);
         self.signatures.insert(key.public(), signature.to_vec());
@@ -64,6 +65,7 @@ impl SignedStatement {
         text
     }
 
+    /// Parses a signed statement file without verifying its signatures.
     pub fn parse(text: &str) -> Result<Self, SignedStatementError> {
         let mut lines = text.lines();
         let (magic, label) = lines
@@ -125,7 +127,7 @@ mod tests {
         let (one, two) = (OperatorKey::generate().unwrap(), OperatorKey::generate().unwrap());
         let operators = [one.public(), two.public()];
         let mut signed = SignedStatement::new(TOMBSTONES, b"what is gone".to_vec());
-        assert!(signed.verify(TOMBSTONES, &operators, 0).is_err(), "nobody signed");
+        assert!(signed.verify(TOMBSTONES, &operators, 0).is_err(), "an unsigned statement must fail");
         signed.sign(&one);
         let text = signed.to_text();
         let again = SignedStatement::parse(&text).unwrap();

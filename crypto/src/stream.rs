@@ -1,8 +1,8 @@
 //! Encrypts files of any size in constant memory.
 //!
 //! ```text
-//! magic "SRSTREAM" | format u8 = 1 | u32 BE length of the wrapped data key | it | salt 16 | chunks
-//! magic "SRSTREAM" | format u8 = 2 | the same three | SHA-256 of the header of format 1 | chunks
+//! magic "SRSTREAM" | format u8 = 1 | u32 BE length of the wrapped data key | key | salt 16 | chunks
+//! magic "SRSTREAM" | format u8 = 2 | length | key | salt | SHA-256 of the format 1 header | chunks
 //! ```
 //!
 //! The chunks use STREAM (Hoang, Reyhanitabar, Rogaway, Vizár 2015) over AES-256-GCM, with 64 KiB

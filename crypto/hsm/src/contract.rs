@@ -27,8 +27,8 @@ pub(crate) trait Hsm: Send + Sync {
     /// Opens a session, which must stay on the thread that opened it.
     fn session(&self) -> Result<Box<dyn Session>, Fault>;
 
-    /// Performs a recovery step, unless another thread has already recovered the token since
-    /// generation `seen`, in which the call failed.
+    /// Performs a recovery step after a failed call. The second argument is the [`Hsm::generation`]
+    /// in which the call failed. Does nothing if another thread has recovered the token since.
     fn recover(&self, step: RecoveryStep, seen: u64) -> Result<(), Fault>;
 
     /// Retries a rejected PIN at an operator's request. Does nothing if already logged in.
@@ -98,9 +98,9 @@ pub(crate) trait Session {
 /// The ways to recover from a failed HSM call, from least to most disruptive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RecoveryStep {
-    /// Open another session.
+    /// Open a new HSM session.
     Reopen,
-    /// Log in again.
+    /// Log out of the HSM token and log in again.
     Relogin,
     /// Finalize and initialize the module, find the token again, log in.
     Reinitialize,

@@ -112,7 +112,7 @@ impl WorkerPool {
         self.queue.close();
     }
 
-    /// Waits until the token is released.
+    /// Waits until the pool's threads have exited and closed the HSM token.
     pub(crate) fn join(&self) {
         let supervisor = lock(&self.supervisor).take();
         if let Some(supervisor) = supervisor {

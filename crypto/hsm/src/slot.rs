@@ -77,6 +77,7 @@ impl Slot {
         Self { remark: Some(remark), ..self }
     }
 
+    /// Returns the token's type, identity and capabilities.
     pub fn info(&self) -> SlotInfo {
         let info = self.pool.info();
         match self.remark {
@@ -238,6 +239,7 @@ impl Slot {
         self.known_keys.set_canary(kek, canary);
     }
 
+    /// Subscribes to the results of the HSM slot's periodic health check.
     pub fn health(&self) -> watch::Receiver<SlotHealth> {
         self.pool.health()
     }

@@ -17,6 +17,7 @@ pub enum TokenWeakness {
 impl TokenWeakness {
     pub const ALL: [Self; 2] = [Self::UnenforcedTemplates, Self::KekInMemory];
 
+    /// Returns the weakness's name in the `hsm.accept` setting.
     pub fn name(self) -> &'static str {
         match self {
             Self::UnenforcedTemplates => "unenforced-templates",

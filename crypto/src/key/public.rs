@@ -40,6 +40,7 @@ impl PublicKey {
         der::sequence(&[&der::sequence(&[&identifier]), &der::bit_string(&self.raw)])
     }
 
+    /// Encodes the key as a PEM `PUBLIC KEY` block.
     pub fn pem(&self) -> String {
         pem::encode(LABEL, &self.spki())
     }

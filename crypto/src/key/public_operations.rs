@@ -29,6 +29,7 @@ impl PublicKey {
         verified.is_some()
     }
 
+    /// Encrypts `plaintext` with RSA-OAEP and an empty label.
     pub fn encrypt_oaep(&self, scheme: Scheme, plaintext: &[u8]) -> Result<Vec<u8>, CryptoError> {
         rsa::encrypt(self, scheme, "the plaintext", plaintext)
     }

@@ -26,6 +26,7 @@ impl Key {
         }
     }
 
+    /// Unwraps key material that was wrapped under this key. `info` is used only by HPKE.
     pub fn unwrap(
         &self,
         scheme: Scheme,

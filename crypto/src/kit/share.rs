@@ -48,6 +48,7 @@ impl KitShare {
         self.point.x
     }
 
+    /// Parses a recovery kit share file and verifies its checksum.
     pub fn parse(text: &str) -> Result<Self, KitError> {
         let malformed = |why: &str| KitError::Malformed(why.to_owned());
         if text.len() > FILE_MAX {
@@ -130,7 +131,7 @@ impl KitShare {
         // Preallocate the buffer, because reallocating would leave copies of the secret in memory.
         let mut text = Zeroizing::new(String::with_capacity(4096 + sealed.len()));
         let mut write = |line: fmt::Arguments<'_>| {
-            text.write_fmt(line).expect("a string takes all");
+            text.write_fmt(line).expect("writing to a String cannot fail");
         };
         write(format_args!(
             "# Share {index} of {shares} of the Strongroom recovery kit \"{name}\".\n\

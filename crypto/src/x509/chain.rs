@@ -42,6 +42,7 @@ impl Chain {
         Self::parse_der(&der)
     }
 
+    /// Parses concatenated DER certificates, leaf first.
     pub fn parse_der(der: &[u8]) -> Result<Self, X509Error> {
         if der.is_empty() {
             return Err(X509Error::NoCertificate);

@@ -95,7 +95,7 @@ pub(super) fn unseal(
     let body = verify_checksum(bytes).map_err(damaged)?;
     let number = |at: usize| u32::from_be_bytes(body[at..at + 4].try_into().expect("four bytes"));
     let cost = Argon2Cost { memory_kib: number(8), passes: number(12), lanes: number(16) };
-    // A modified file must not be able to exhaust the memory of this machine.
+    // Cap the Argon2 cost, so that a tampered token file cannot exhaust this machine's memory.
     if cost.memory_kib > 1024 * 1024 || cost.passes > 64 || cost.lanes > 64 {
         return Err(damaged("its Argon2 cost is too high"));
     }

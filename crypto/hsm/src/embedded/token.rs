@@ -33,14 +33,14 @@ impl EmbeddedToken {
     pub(crate) fn probe(&self, node: &str) -> Vec<Finding> {
         let state = lock(&self.0);
         let keys = if state.node(node).is_some() {
-            format!("the keys of {node:?} are there")
+            format!("the keys of {node:?} are present")
         } else {
-            format!("none of {node:?} yet: they are made at the first start")
+            format!("{node:?} has no keys yet: they are generated at first startup")
         };
         vec![
-            Finding::good("PIN", "it opens the file"),
+            Finding::good("PIN", "the PIN decrypts the token file"),
             Finding::good("keys of the node", keys),
-            Finding::good("KEKs of epochs", format!("{} are in it", state.kek_count())),
+            Finding::good("KEKs of epochs", format!("{} stored in the token", state.kek_count())),
         ]
     }
 }

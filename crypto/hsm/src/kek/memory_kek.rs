@@ -50,7 +50,7 @@ impl MemoryKek {
         let suspect = || Fault::DecryptFailed("AES-GCM authentication failed".to_owned());
         let length = sealed.ciphertext.len().checked_sub(TAG_LEN).ok_or_else(suspect)?;
         let (ciphertext, tag) = sealed.ciphertext.split_at(length);
-        let tag: &[u8; TAG_LEN] = tag.try_into().expect("split at its length");
+        let tag: &[u8; TAG_LEN] = tag.try_into().expect("the slice has the length of a tag");
         SecretBytes::fill(length, |plaintext| {
             plaintext.copy_from_slice(ciphertext);
             let (buffer, tag) = (plaintext.into(), tag.into());

@@ -131,17 +131,17 @@ mod tests {
         assert_eq!(tries.begin(PIN, false), Err(RetryBlocked::Refused));
         assert_eq!(tries.begin(OTHER, true), Ok(()));
         tries.accept(OTHER);
-        assert_eq!(tries.begin(PIN, false), Err(RetryBlocked::Refused), "it is as wrong as before");
+        assert_eq!(tries.begin(PIN, false), Err(RetryBlocked::Refused), "the PIN stays blocked");
 
         tries.begin_forced(PIN);
         assert_eq!(
             tries.begin(PIN, false),
             Err(RetryBlocked::Unanswered),
-            "one wish, one presentation"
+            "an operator's request allows only one attempt"
         );
         tries.begin_forced(PIN);
         tries.accept(PIN);
-        assert_eq!(tries, PinHistory::new([0; 16]), "nothing is kept of a right PIN");
+        assert_eq!(tries, PinHistory::new([0; 16]), "an accepted PIN leaves no record");
     }
 
     #[test]

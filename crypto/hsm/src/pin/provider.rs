@@ -13,7 +13,7 @@ pub(crate) struct PinProvider {
     /// The directory that holds each token's history of PIN attempts.
     history_dir: PathBuf,
     current: Option<SecretString>,
-    /// Why the current PIN was refused.
+    /// The error with which the token rejected the current PIN, if it did.
     refusal: Option<OpenError>,
     refused: RejectedPinPolicy,
 }

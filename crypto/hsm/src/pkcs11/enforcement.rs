@@ -176,7 +176,7 @@ fn check_unsealing(
                     profile.oaep = hash;
                     return Ok(());
                 }
-                last = Some(failed("its enrolment key decrypts to something else".to_owned()));
+                last = Some(failed("RSA-OAEP decryption returned a wrong plaintext".to_owned()));
             }
             Err(error) => last = Some(classify(&error)),
         }

@@ -13,7 +13,7 @@ const NO_CARD: RvError = RvError::VendorDefined(0x8000_00e0);
 /// decryption errors, where the ciphertext may be at fault, use [`classify_decrypt_error`].
 #[expect(
     clippy::wildcard_enum_match_arm,
-    reason = "PKCS#11 has a hundred codes, and vendors add their own: any other code is the device's"
+    reason = "PKCS#11 has many codes and vendors add more: all others count as device failures"
 )]
 pub(super) fn classify(error: &Error) -> Fault {
     let what = describe(error);
@@ -121,7 +121,7 @@ fn describe(error: &Error) -> String {
     }
 }
 
-/// Whether the token or the module is not there at all.
+/// Returns whether the error means that the token is absent or the module is not initialized.
 fn is_gone(error: &Error) -> bool {
     matches!(
         error,

@@ -239,13 +239,13 @@ fn log_in(session: &Raw, pin: Option<&SecretString>) -> Result<(), OpenError> {
             _,
         )) => Err(OpenError::WrongPin),
         Err(Error::Pkcs11(
-            refused @ (RvError::PinLocked
+            code @ (RvError::PinLocked
             | RvError::PinExpired
             | RvError::UserPinNotInitialized
             | RvError::FunctionCanceled
             | RvError::FunctionRejected),
             _,
-        )) => Err(OpenError::PinRefused(refused.to_string())),
+        )) => Err(OpenError::PinRefused(code.to_string())),
         Err(other) => Err(unusable(other)),
     }
 }

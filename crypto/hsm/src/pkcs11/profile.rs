@@ -121,7 +121,8 @@ impl DeviceProfile {
         }
     }
 
-    /// Records a weakness if the operator has accepted it; refuses the token otherwise.
+    /// Records a token weakness if the operator has accepted it in `hsm.accept`. Otherwise returns
+    /// an error that rejects the token.
     pub(super) fn add_weakness(
         &mut self,
         weakness: TokenWeakness,

@@ -11,9 +11,9 @@ use crate::lock::lock;
 pub(super) struct Queue {
     capacity: usize,
     state: Mutex<State>,
-    /// Wakes workers.
+    /// Wakes worker threads when a job is queued or the queue is closed.
     changed: Condvar,
-    /// Wakes the supervisor.
+    /// Wakes the pool's supervisor thread when the queue is closed.
     closed: Condvar,
 }
 

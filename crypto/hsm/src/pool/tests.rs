@@ -65,7 +65,7 @@ fn too_many_hung_calls_make_the_slot_unhealthy_until_they_come_back() {
 fn a_device_with_few_sessions_is_shared_by_fewer_workers() {
     let (fake, pool) = pool(4, 1024);
     fake.limit_sessions(2);
-    #[expect(clippy::disallowed_methods, reason = "they are joined")]
+    #[expect(clippy::disallowed_methods, reason = "the test joins these threads")]
     let asked = (0..64).map(|_| {
         let pool = Arc::clone(&pool);
         std::thread::spawn(move || random(&pool))

@@ -63,7 +63,7 @@ impl Scenario {
         Ok(Self { attacker, share: made.shares[0][1..].to_vec(), kek, enrolment })
     }
 
-    /// Checks that the slot still works.
+    /// Ends the attack scenario and checks that the HSM slot still opens and holds its KEK.
     async fn end(self) -> Result {
         self.attacker.close()?;
         let slot = token("one").open();
@@ -167,7 +167,7 @@ async fn the_embedded_token_offers_no_way_to_extract_a_kek() -> Result {
     slot.close().await;
     // Without the PIN, the file reveals nothing.
     let file = std::fs::read(path)?;
-    assert!(!file.windows(16).any(|window| window == KEK.0), "not even which KEK it holds");
+    assert!(!file.windows(16).any(|window| window == KEK.0), "the file leaks the KEK's ID");
     Ok(())
 }
 

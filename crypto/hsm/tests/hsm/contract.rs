@@ -179,7 +179,7 @@ async fn health_follows_the_canary_check(slot: &Slot) -> Result {
     slot.set_canary(spare, vec![0; 60]);
     let SlotHealth::Unhealthy(reason) = wait_for_health(slot, |health| !health.is_healthy()).await
     else {
-        unreachable!("waited for it")
+        unreachable!("the slot is unhealthy")
     };
     assert!(reason.contains("does not hold"), "{reason}");
     slot.destroy_kek(spare).await?;
@@ -199,7 +199,7 @@ async fn blobs_move_from_one_kek_to_the_next(ours: &Slot, theirs: &Slot) -> Resu
     let moved = theirs.rewrap(KEK, next, blobs.clone()).await?;
     for (number, moved) in (0..5_u8).zip(moved) {
         let Some(sealed) = moved else {
-            assert_eq!(number, 3, "the one with the wrong additional data");
+            assert_eq!(number, 3, "only the key with the wrong AAD may fail");
             continue;
         };
         let opened = ours.unwrap(next, sealed, vec![number, number]).await?;

@@ -26,9 +26,9 @@ fault!(a_pin_that_was_rotated_is_read_again, rotated_pin);
 fault!(a_pin_is_typed_at_the_device, protected_authentication);
 fault!(sessions_that_were_closed_underneath_are_opened_again, closed_sessions);
 fault!(a_device_with_few_sessions_serves, few_sessions);
-fault!(a_call_that_never_comes_back_costs_one_worker, hung_calls);
+fault!(hung_call_blocks_only_one_worker, hung_calls);
 fault!(a_slow_device_is_healthy, slow_calls);
-fault!(a_device_that_fails_is_told_from_a_bad_blob, failing_device);
+fault!(device_failure_is_distinguished_from_a_corrupt_key, failing_device);
 
 /// Opens a slot, imports a KEK and enables the health check for it.
 async fn open_with_kek(token: &TestToken) -> Result<Slot> {
@@ -55,8 +55,8 @@ async fn wrong_pin() -> Result {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn rotated_pin() -> Result {
-    let TokenConfig::Pkcs11(config) = token("one").config(PIN) else { unreachable!("it is") };
-    let PinSource::File(pin_file) = config.pin.clone() else { unreachable!("it is a file") };
+    let TokenConfig::Pkcs11(config) = token("one").config(PIN) else { unreachable!("not PKCS#11") };
+    let PinSource::File(pin_file) = config.pin.clone() else { unreachable!("no PIN file") };
     let slot = Slot::open(TokenConfig::Pkcs11(config), options())?;
     distribute_kek(KEK, &[(&slot, "one")]).await?;
     logins();
@@ -70,7 +70,7 @@ async fn rotated_pin() -> Result {
     tokio::time::sleep(Duration::from_secs(4)).await;
     assert!(round_trip(&slot).await.is_err(), "the file does not have the new PIN yet");
     let refused = logins().into_iter().filter(|login| login == "login 160").count();
-    assert_eq!(refused, 1, "however many calls there were");
+    assert_eq!(refused, 1, "the old PIN must be tried only once");
     // A mistyped PIN is also tried only once. The slot recovers when the file has the correct PIN.
     std::fs::write(&pin_file, "a typing error")?;
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -112,7 +112,7 @@ fn changes_the_pin() -> Result {
 async fn protected_authentication() -> Result {
     set_quirks("protected");
     let TokenConfig::Pkcs11(mut config) = token("one").config("is not read") else {
-        unreachable!("it is")
+        unreachable!("the test token uses PKCS#11")
     };
     config.pin = PinSource::Protected;
     let slot = Slot::open(TokenConfig::Pkcs11(config), options())?;
@@ -192,7 +192,7 @@ async fn slow_calls() -> Result {
     for _ in 0..4 {
         round_trip(&slot).await?;
     }
-    assert!(started.elapsed() >= Duration::from_millis(800), "it is slow");
+    assert!(started.elapsed() >= Duration::from_millis(800), "the injected delay had no effect");
     assert!(slot.health().borrow().is_healthy());
     set_quirks("");
     slot.close().await;

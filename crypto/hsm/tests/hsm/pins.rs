@@ -25,13 +25,13 @@ macro_rules! pins {
 
 pins!(a_wrong_pin_is_presented_once_over_all_restarts, restarts);
 pins!(two_processes_at_once_present_a_wrong_pin_once, processes);
-pins!(a_process_that_ends_in_a_login_does_not_lock_the_node_out, unanswered);
+pins!(crash_during_login_does_not_lock_the_node_out, unanswered);
 pins!(a_token_that_is_about_to_lock_gets_no_pin, flags);
-pins!(an_operator_has_a_refused_pin_presented_once_more, retry);
+pins!(operator_can_retry_a_rejected_pin_once, retry);
 pins!(an_open_slot_presents_a_refused_pin_once_more, open_slot);
 
 fn config(pin: &str, refused_pin: RejectedPinPolicy) -> TokenConfig {
-    let TokenConfig::Pkcs11(config) = token("one").config(pin) else { unreachable!("it is") };
+    let TokenConfig::Pkcs11(config) = token("one").config(pin) else { unreachable!("not PKCS#11") };
     TokenConfig::Pkcs11(Pkcs11Config { refused_pin, ..config })
 }
 
@@ -45,11 +45,11 @@ fn open_once_more(pin: &str) -> Result<Slot, OpenError> {
 
 /// Opens the slot in a process of its own.
 fn open_in_child(pin: &str) -> Child {
-    Command::new(std::env::current_exe().expect("it has a path"))
+    Command::new(std::env::current_exe().expect("the test binary has a path"))
         .args(["--exact", "--ignored", "pins::opens"])
         .env("PIN_TO_OPEN", pin)
         .spawn()
-        .expect("it starts")
+        .expect("the child process starts")
 }
 
 #[tokio::test]
@@ -73,7 +73,7 @@ async fn restarts() -> Result {
     assert_eq!(open("wrong too").unwrap_err(), OpenError::WrongPin);
     open(PIN)?.close().await;
     assert_eq!(logins(), ["login 160", "login 0"]);
-    assert_eq!(open("wrong").unwrap_err(), OpenError::WrongPin, "a right PIN makes it no better");
+    assert_eq!(open("wrong").unwrap_err(), OpenError::WrongPin, "the wrong PIN stays blocked");
     assert_eq!(logins(), [""; 0]);
     Ok(())
 }
@@ -106,7 +106,7 @@ async fn unanswered() -> Result {
     assert_eq!(open_in_child(PIN).wait()?.code(), ENDED_IN_LOGIN);
     set_quirks("");
     open(PIN)?.close().await;
-    assert_eq!(logins(), ["login 0", "login 0"], "an ordinary crash locks nobody out");
+    assert_eq!(logins(), ["login 0", "login 0"], "one crash must not block the correct PIN");
 
     set_quirks("end-in-login");
     for _ in 0..2 {
@@ -114,7 +114,7 @@ async fn unanswered() -> Result {
     }
     set_quirks("");
     assert_eq!(open(PIN).unwrap_err(), OpenError::Unanswered);
-    assert_eq!(logins(), ["login 0", "login 0"], "it is not tried for ever");
+    assert_eq!(logins(), ["login 0", "login 0"], "the PIN is blocked after two crashes");
     open_once_more(PIN)?.close().await;
     open(PIN)?.close().await;
     Ok(())
@@ -142,10 +142,10 @@ async fn retry() -> Result {
     logins();
     assert_eq!(open_once_more("a new one").unwrap_err(), OpenError::WrongPin);
     assert_eq!(open("a new one").unwrap_err(), OpenError::WrongPin);
-    assert_eq!(logins(), ["login 160"], "one wish, one presentation");
+    assert_eq!(logins(), ["login 160"], "an operator's request allows only one attempt");
 
     change_pin(PIN, "a new one")?;
-    assert_eq!(open("a new one").unwrap_err(), OpenError::WrongPin, "nobody can know it");
+    assert_eq!(open("a new one").unwrap_err(), OpenError::WrongPin, "the PIN stays blocked");
     assert_eq!(logins(), [""; 0]);
     open_once_more("a new one")?.close().await;
     open("a new one")?.close().await;
@@ -160,7 +160,7 @@ async fn open_slot() -> Result {
     distribute_kek(KEK, &[(&slot, "one")]).await?;
     logins();
     slot.retry_pin().await?;
-    assert_eq!(logins(), [""; 0], "it is logged in");
+    assert_eq!(logins(), [""; 0], "a logged-in slot must not log in again");
 
     change_pin(PIN, "a new one")?;
     set_quirks("fail=48");

@@ -79,11 +79,11 @@ async fn a_removed_token_comes_back() -> Result {
     std::fs::rename(folder().join("tokens"), &away)?;
     let SlotHealth::Unhealthy(reason) = wait_for_health(&slot, |health| !health.is_healthy()).await
     else {
-        unreachable!("waited for it")
+        unreachable!("the slot is unhealthy")
     };
     eprintln!("unhealthy: {reason}");
     assert!(slot.unwrap(KEK, sealed.clone(), b"aad".to_vec()).await.is_err());
-    assert!(slot.has_kek(KEK).await.is_err(), "a removed token must not answer no");
+    assert!(slot.has_kek(KEK).await.is_err(), "a removed token must return an error");
 
     std::fs::rename(&away, folder().join("tokens"))?;
     wait_for_health(&slot, SlotHealth::is_healthy).await;
@@ -97,8 +97,8 @@ async fn a_removed_token_comes_back() -> Result {
 
 on_every_module!(
     "pkcs11::opening_says_why",
-    softhsm_that_can_not_be_opened_says_why,
-    kryoptic_that_can_not_be_opened_says_why
+    softhsm_open_errors_name_the_cause,
+    kryoptic_open_errors_name_the_cause
 );
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -15,7 +15,7 @@
  *   echo-iv             AES-GCM appends the IV that it was given
  *   null-iv             AES-GCM takes no IV, makes one of 16 bytes and appends it: Luna in FIPS mode
  *   stuck-iv            AES-GCM appends the same 16 bytes each time, whatever it is given
- *   rsa-2048            it makes no longer RSA keys, and says so
+ *   rsa-2048            the maximum RSA key size is 2048 bits, and is reported as such
  *   sensitive-only      keys that could be read are refused
  *   no-unwrap-template  CKA_UNWRAP_TEMPLATE is accepted and ignored
  *   odd-unwrap-template CKA_UNWRAP_TEMPLATE is not known
@@ -23,7 +23,7 @@
  *   token-flags=FLAGS   the token shows these flags too
  *   end-in-login        the process ends when the token has answered a C_Login
  *   protected           the PIN is entered at the device: C_Login without a PIN uses QUIRKS_PIN
- *   the names of vendors.h
+ *   any device name from vendors.h
  * QUIRKS_LOG     a file that gets a line for each C_Login: "login CODE"
  */
 #include <dlfcn.h>
@@ -72,7 +72,7 @@ static ulong_t open_sessions, slot_in_use, closed_for, hung, refused, unseen;
 /* The IV that will be appended, by session. */
 static struct { ulong_t session, length; byte_t iv[IV]; } appended[256];
 
-/* The number after a quirk in the file: 1 if it has none, 0 if the quirk is not in the file. */
+/* Returns a quirk's value from the QUIRKS file: 1 if it has no value, 0 if it is not listed. */
 static ulong_t quirk(const char *word)
 {
     char text[512];
@@ -106,7 +106,7 @@ static rv_t all_closed(ulong_t slot)
     return ((rv_t (*)(ulong_t))real.call[CLOSE_ALL_SESSIONS])(slot);
 }
 
-/* The quirks of every call. */
+/* Applies the simulated faults that affect every PKCS#11 call. */
 static void before_call(void)
 {
     usleep(1000 * quirk("slow"));
@@ -119,7 +119,7 @@ static void before_call(void)
         all_closed(slot_in_use);
 }
 
-/* The quirks of an operation, which may also hang or fail. */
+/* Applies the simulated faults for a cryptographic operation, which may also hang or fail. */
 static rv_t before_operation(void)
 {
     before_call();
@@ -148,7 +148,7 @@ static rv_t finalize(void *reserved)
 static rv_t get_token_info(ulong_t slot, byte_t *info)
 {
     rv_t rv = ((rv_t (*)(ulong_t, byte_t *))real.call[GET_TOKEN_INFO])(slot, info);
-    /* label 32, manufacturer 32, model 16, serial 16, then the flags. */
+    /* In CK_TOKEN_INFO the flags follow label (32 bytes), manufacturer (32), model (16) and serial (16). */
     if (!rv && quirk("protected"))
         *(ulong_t *)(void *)(info + 96) |= FLAG_PROTECTED;
     if (!rv)
@@ -172,7 +172,7 @@ static rv_t get_mechanism_list(ulong_t slot, ulong_t *list, ulong_t *count)
 static rv_t get_mechanism_info(ulong_t slot, ulong_t kind, ulong_t *info)
 {
     rv_t rv = ((rv_t (*)(ulong_t, ulong_t, ulong_t *))real.call[GET_MECHANISM_INFO])(slot, kind, info);
-    /* The least key size, the greatest, flags. */
+    /* CK_MECHANISM_INFO holds the minimum key size, the maximum key size and the flags. */
     if (!rv && kind == RSA_KEY_PAIR_GEN && quirk("rsa-2048"))
         info[1] = 2048;
     return rv;
@@ -186,7 +186,7 @@ static struct attribute *find(struct attribute *template, ulong_t count, ulong_t
     return NULL;
 }
 
-/* Whether somebody asks for a key that could be read. */
+/* Returns whether the template requests a key whose value can be read. */
 static int is_readable(struct attribute *template, ulong_t count)
 {
     struct attribute *sensitive = find(template, count, SENSITIVE);

@@ -1,4 +1,4 @@
-/* Real devices, with what their vendors' documents and sources say of templates. A quirk has the name of each:
+/* The template restrictions of real devices, from their vendors' documentation and source code. Quirk names:
  *
  *   cloudhsm  AWS CloudHSM: the attribute tables of its user guide
  *   yubihsm   YubiHSM 2: yubihsm-shell, pkcs11/util_pkcs11.c and yubihsm_pkcs11.c
@@ -22,14 +22,14 @@
 #define UNAVAILABLE (~0ul)
 #define FIPS_TOKEN_NOT_PRESENT 0x800000e0ul
 
-/* What is made from a template. */
+/* The kind of object that a template creates. */
 enum { PAIR = 1, SECRET = 2, IMPORTED = 4, KEYS = 7, DATA = 8 };
 
 static const struct {
     const char *device;
     int made;
     ulong_t kind;
-    /* The value that is refused, or -1 for any. */
+    /* The attribute value that the device rejects, or -1 for any value. */
     int value;
     rv_t code;
 } refusals[] = {
@@ -43,7 +43,7 @@ static const struct {
     { "yubihsm", PAIR, UNWRAP_TEMPLATE, -1, ATTRIBUTE_TYPE_INVALID },
     { "tpm", PAIR, TOKEN, 0, ATTRIBUTE_VALUE_INVALID },
     { "tpm", DATA, PRIVATE, 0, ATTRIBUTE_VALUE_INVALID },
-    /* No vendor's: an attribute that can not be left out. */
+    /* A fictional device that rejects an attribute that Strongroom requires. */
     { "odd-derive", PAIR, DERIVE, -1, ATTRIBUTE_TYPE_INVALID },
 };
 
@@ -78,7 +78,7 @@ static void keep_little(struct attribute *template, ulong_t count)
     }
 }
 
-/* AWS CloudHSM does not tell of a private EC key whether it decrypts or unwraps. */
+/* AWS CloudHSM does not report CKA_DECRYPT or CKA_UNWRAP for a private EC key. */
 static rv_t hide_uses(struct attribute *template, ulong_t count)
 {
     rv_t rv = OK;

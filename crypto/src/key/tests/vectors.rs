@@ -36,7 +36,7 @@ enum Verdict {
     Refuse,
 }
 
-/// How many vectors were accepted, and how many refused.
+/// The numbers of Wycheproof test vectors that were accepted and rejected.
 #[derive(Debug, Default, PartialEq)]
 struct Tally(usize, usize);
 

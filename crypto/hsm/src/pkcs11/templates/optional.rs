@@ -158,6 +158,6 @@ mod tests {
         let (made, destroyed) = pair(&[Attribute::Derive(false), Attribute::Modifiable(false)]);
         let why = made.unwrap_err();
         assert!(why.starts_with("it refuses CKA_DERIVE, which is needed"), "{why}");
-        assert_eq!(destroyed, 1, "the key that was made to find it out");
+        assert_eq!(destroyed, 1, "the temporary test key must be destroyed");
     }
 }
