@@ -1,16 +1,16 @@
-# Three images from one build, by BuildKit or by the builder before it:
+# Builds three images from one compilation, with either BuildKit or the legacy builder:
 #
-#   strongroom   the default: on Debian, with its shell
-#   softhsm      the same with a software HSM behind PKCS#11, for trying
-#   lean         the program, the C and C++ libraries, the CA certificates, and nothing else
+#   strongroom   the default: based on Debian, with a shell
+#   softhsm      the default image plus SoftHSM, for trying out PKCS#11
+#   lean         only the binary, the C and C++ libraries and the CA certificates
 #
-# The bases are arguments, so that a mirror or a locally made base serves where the public ones can not be had.
+# The base images are arguments, so you can use a mirror or a local image if the public ones are unreachable.
 ARG BUILD_BASE=rust:1.95-bookworm
 ARG RUN_BASE=debian:bookworm-slim
 ARG VERSION=0.2.0
 ARG REVISION=
 
-# The manifests, with empty crates: what is built of them is used again until a dependency changes.
+# Extract the manifests and add stub sources, so that compiled dependencies stay cached until a manifest changes.
 FROM ${BUILD_BASE} AS manifests
 WORKDIR /src
 COPY . .
@@ -26,7 +26,7 @@ WORKDIR /src
 COPY --from=manifests /manifests .
 RUN cargo auditable build --release --locked --package strongroom --bin strongroom
 COPY . .
-# The sources may be older than the empty crates, and cargo goes by the time.
+# Touch the sources: cargo compares modification times, and they may be older than the stubs.
 RUN find . -name '*.rs' -exec touch {} + \
     && cargo auditable build --release --locked --package strongroom --bin strongroom \
     && install -D --mode=0755 target/release/strongroom /out/usr/local/bin/strongroom \
@@ -35,7 +35,7 @@ RUN find . -name '*.rs' -exec touch {} + \
     && mkdir --parents /out/usr/local/share/sbom \
     && auditable2cdx target/release/strongroom > /out/usr/local/share/sbom/strongroom.cdx.json \
     && install --directory --mode=0700 /state/strongroom
-# The authorities by which audit sinks and witnesses are verified. A locally made base may have none.
+# Copy the CA certificates for TLS to audit sinks and witnesses. A local base image may have none.
 RUN for file in /etc/ssl/certs/ca-certificates.crt /usr/share/doc/ca-certificates/copyright; do \
         [ ! -f "$file" ] || install -D --mode=0644 "$file" "/out$file" || exit; \
     done
@@ -61,11 +61,11 @@ FROM program AS strongroom
 VOLUME /var/lib/strongroom
 
 FROM program AS softhsm
-# Debian's own configuration and token folder are for a group of its own.
+# Debian restricts SoftHSM's default configuration and token directory to a dedicated group, so use our own.
 COPY docker/softhsm2.conf /etc/softhsm2.conf
 ENV SOFTHSM2_CONF=/etc/softhsm2.conf
 USER 0:0
-# The version is the distribution's: pinning it would pin the base as well.
+# The SoftHSM version is not pinned, because that would also require pinning the base image.
 # hadolint ignore=DL3008
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends softhsm2 \
