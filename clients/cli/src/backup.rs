@@ -230,6 +230,6 @@ mod tests {
         assert_eq!(fs::metadata(&out).unwrap().permissions().mode() & 0o777, 0o600);
         let identities = Identities::parse(&fs::read_to_string(&out).unwrap()).unwrap();
         assert_eq!(identities.recipients().len(), 1);
-        assert!(keygen(&out).is_err(), "it is there already");
+        assert!(keygen(&out).is_err(), "an existing key file must not be overwritten");
     }
 }

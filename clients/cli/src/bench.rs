@@ -103,7 +103,8 @@ pub(crate) async fn run(bench: Bench, global: &GlobalOptions) -> Result<(), CliE
     let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let threads = bench.threads.map_or(cores, NonZeroUsize::get);
     let (options, shared) = (bench.clone(), global.clone());
-    // A separate runtime: the caller's may have one thread only, and its work must not distort the result.
+    // Run the benchmark on its own Tokio runtime: the caller's may be single-threaded, and its
+    // other work would distort the results.
     let worker = tokio::task::spawn_blocking(move || {
         let runtime = RuntimeBuilder::new_multi_thread()
             .worker_threads(threads)
@@ -243,7 +244,8 @@ impl Schedule {
         if due >= end || due <= now {
             return (due < end).then_some(due);
         }
-        // Measured from now, not from `due`: the server is not responsible for a timer that fires late.
+        // Measure latency from the actual wake-up time, so that a late client timer does not count
+        // against the server.
         sleep_until(due).await;
         Some(Instant::now())
     }

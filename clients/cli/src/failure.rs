@@ -34,7 +34,7 @@ impl CliError {
     }
 
     /// Creates an error for a user-supplied file that cannot be read or parsed.
-    #[expect(clippy::needless_pass_by_value, reason = "reads well in map_err")]
+    #[expect(clippy::needless_pass_by_value, reason = "taking the error by value suits `map_err`")]
     pub(crate) fn unreadable(unread: files::FileReadError) -> Self {
         Self::local(format_args!("cannot read {unread}"))
     }
@@ -48,7 +48,7 @@ impl CliError {
         }
     }
 
-    /// Whether it is certain that nothing changed in the cluster.
+    /// Returns whether the failed command certainly had no effect on the cluster.
     pub(crate) fn is_definite(&self) -> bool {
         match self {
             Self::Local(_) | Self::Rejected(_) => true,
@@ -93,7 +93,8 @@ impl CliError {
     }
 }
 
-/// Prints help or a usage error. Help ends with 0, a usage error with 1 (clap's own default is 2).
+/// Prints help or a usage error, and returns the exit code: 0 for help, 1 for a usage error (clap's
+/// default is 2).
 pub fn usage(error: &clap::Error) -> ExitCode {
     // Ignore write errors: the reader may have closed the pipe.
     let _ = error.print();

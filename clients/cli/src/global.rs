@@ -175,13 +175,13 @@ impl GlobalOptions {
     }
 }
 
-/// The PEM text, when a variable or flag contains it in place of the name of a file.
+/// Returns the PEM text if an option that normally holds a file path was given inline PEM instead.
 pub fn pem(file: &Path) -> Option<&str> {
     file.to_str().filter(|text| text.trim_start().starts_with("-----BEGIN "))
 }
 
 impl fmt::Debug for GlobalOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Global").field("addresses", &self.addresses).finish_non_exhaustive()
+        f.debug_struct("GlobalOptions").field("addresses", &self.addresses).finish_non_exhaustive()
     }
 }

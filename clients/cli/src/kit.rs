@@ -90,7 +90,7 @@ pub struct Create {
     operator_keys: Vec<PathBuf>,
 }
 
-/// The options of a new kit.
+/// The options for creating a recovery kit.
 #[derive(Clone, Debug)]
 pub struct NewKit {
     pub name: String,
@@ -241,7 +241,7 @@ pub async fn make(
                 }
             } else {
                 notice(
-                    "the kit may be pinned: check `recovery-kit list` before you delete the shares",
+                    "the kit may be registered: check `recovery-kit list` before you delete the shares",
                 );
             }
             return Err(failure);
@@ -274,14 +274,14 @@ async fn pin(
 /// a timeout.
 async fn wait_for_escrow(client: &Client, kit: &RecoveryKit) -> Result<(), CliError> {
     let deadline = Instant::now() + ESCROW_TIMEOUT;
-    notice("the kit is pinned; waiting until the active epoch is wrapped to it");
+    notice("the kit is registered; waiting until the active KEK is encrypted for it");
     loop {
         let status = client.cluster().await?;
         if status.recovery_kits.iter().any(|shown| shown.id == kit.id && shown.escrowed) {
             return Ok(());
         }
         if Instant::now() >= deadline {
-            notice("no epoch is wrapped to the kit yet: check `recovery-kit list`");
+            notice("the kit cannot recover the active KEK yet: check `recovery-kit list`");
             return Ok(());
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -377,7 +377,7 @@ mod tests {
         }
         assert_eq!(combine([file("1"), file("2")]).unwrap().public(), kit.public());
         assert!(combine([file("1")]).unwrap_err().to_string().contains("2 are needed"));
-        assert!(write(&file("1"), b"x").is_err(), "none is written over");
+        assert!(write(&file("1"), b"x").is_err(), "a share file must not be overwritten");
         fs::write(file("3"), "not a share").unwrap();
         assert!(combine([file("1"), file("3")]).is_err());
     }

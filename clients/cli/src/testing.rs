@@ -25,12 +25,12 @@ pub(crate) fn cluster() -> ClusterStatus {
         "nodes": [node(1, "kms-1", "a"), node(2, "kms-3", "b"), node(3, "kms-2", "c")],
         "survives": {"nodes": 1, "zones": 1},
     });
-    serde_json::from_value(cluster).expect("it is an answer of the API")
+    serde_json::from_value(cluster).expect("the fixture is a valid cluster status")
 }
 
 /// Parses space-separated command-line arguments into `T`.
 pub(crate) fn parse_args<T: clap::Args>(words: &str) -> T {
     let command = T::augment_args(clap::Command::new("typed").no_binary_name(true));
-    let matches = command.try_get_matches_from(words.split(' ')).expect("they parse");
-    T::from_arg_matches(&matches).expect("they are its own")
+    let matches = command.try_get_matches_from(words.split(' ')).expect("the arguments are valid");
+    T::from_arg_matches(&matches).expect("the matches come from this type's parser")
 }

@@ -114,7 +114,7 @@ impl Client {
             Answer::Batch { results } => {
                 wrong(format!("{} results for {items} items", results.len()))
             }
-            Answer::One(_) => wrong("a single answer to a batch".to_owned()),
+            Answer::One(_) => wrong("a single result for a batch request".to_owned()),
         }
     }
 

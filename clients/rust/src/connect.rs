@@ -198,7 +198,7 @@ impl Builder {
         Ok(Self { token: None, credential: Some(credential), ..self })
     }
 
-    /// A client certificate with its chain, and its key, in PEM.
+    /// Sets the TLS client certificate chain and its private key, both in PEM.
     #[must_use]
     pub fn certificate_pem(self, chain: impl Into<Vec<u8>>, key: Zeroizing<Vec<u8>>) -> Self {
         Self { certificate: Some((chain.into(), key)), certificate_files: None, ..self }
@@ -241,7 +241,7 @@ impl Builder {
     pub fn build(self) -> Result<Client, Error> {
         let nodes = self.addresses.iter().map(|it| address(it)).collect::<Result<Vec<_>, _>>()?;
         if nodes.is_empty() {
-            return Err(Error::Local("no address of a node is given".to_owned()));
+            return Err(Error::Local("at least one node address is required".to_owned()));
         }
         let mut headers = HeaderMap::new();
         if let Some(token) = &self.token {
@@ -354,7 +354,7 @@ mod tests {
     #[test]
     fn a_failed_build_names_the_reason() {
         let none = Client::builder(Vec::<String>::new()).build().unwrap_err();
-        assert!(none.to_string().contains("no address of a node is given"), "{none}");
+        assert!(none.to_string().contains("at least one node address is required"), "{none}");
         let ca = Client::builder(["h"]).ca_pem("nonsense").build().unwrap_err();
         assert!(ca.to_string().contains("the CA: it has no certificate in PEM"), "{ca}");
         let missing = Client::builder(["h"]).ca_file(Path::new("/no/such")).unwrap_err();

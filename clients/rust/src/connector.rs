@@ -40,7 +40,7 @@ pub(crate) struct Connector {
 enum ConnectError {
     #[error("no connection within {0:.1?}")]
     Timeout(Duration),
-    #[error("the name has no address")]
+    #[error("the host name resolves to no address")]
     NoAddress,
 }
 
@@ -143,7 +143,8 @@ mod tests {
         (1..=count).map(|last| ([127, 0, 0, last], 8443).into()).collect()
     }
 
-    /// Connecting to a node on another continent can take most of a second.
+    /// Each IP address needs the full timeout, because connecting to another continent can take
+    /// most of a second.
     #[tokio::test(start_paused = true)]
     async fn each_address_of_a_name_has_its_own_time() {
         let limit = Duration::from_secs(1);
@@ -163,7 +164,7 @@ mod tests {
         assert_eq!(error.to_string(), "no connection within 1.0s");
         assert_eq!(began.elapsed(), 4 * HEAD_START + limit);
         let nowhere = connect_first(Vec::new(), silent).await.unwrap_err();
-        assert_eq!(nowhere.to_string(), "the name has no address");
+        assert_eq!(nowhere.to_string(), "the host name resolves to no address");
     }
 
     /// A listener that never accepts simulates a stopped process: the kernel still completes the

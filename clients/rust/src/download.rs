@@ -122,10 +122,10 @@ impl Download {
                     self.received += piece.len() as u64;
                     return Ok(Some(piece));
                 }
-                Some(Err(error)) => return Err(broken(format!("the answer broke off: {error}"))),
+                Some(Err(error)) => return Err(broken(format!("the response was truncated: {error}"))),
                 None if self.length.is_some_and(|length| length != self.received) => {
                     return Err(broken(format!(
-                        "the answer broke off after {} bytes",
+                        "the response was truncated after {} bytes",
                         self.received
                     )));
                 }

@@ -32,7 +32,8 @@ struct State<T> {
 }
 
 impl<T> Reloading<T> {
-    /// The first use loads the files again, since they may have changed after `initial` was read.
+    /// Creates a value that reloads when `files` change. The first access always reloads, because
+    /// they may have changed since `initial` was read.
     pub(crate) fn new(
         initial: T,
         files: Vec<PathBuf>,
@@ -60,8 +61,9 @@ impl<T> Reloading<T> {
     }
 }
 
-/// The path at which to read a file again; `None` for a pipe, which can be read only once. Links are not
-/// resolved, because Kubernetes renews a volume by moving one.
+/// Returns the absolute path from which to reload a file, or `None` for a pipe, which can be read
+/// only once. Symlinks are not resolved, because Kubernetes updates a mounted secret by swapping
+/// one.
 pub(crate) fn reloadable(path: &Path) -> Option<PathBuf> {
     std::path::absolute(path).ok().filter(|path| path.is_file())
 }

@@ -60,9 +60,9 @@ impl Request {
     /// Creates a mutating request with a random `Idempotency-Key`.
     pub fn change(method: Method, path: impl Into<String>) -> Result<Self, Error> {
         let mut key = [0; 16];
-        #[expect(clippy::disallowed_methods, reason = "a client has no cryptography of its own")]
+        #[expect(clippy::disallowed_methods, reason = "the client does not depend on the `crypto` crate")]
         getrandom::fill(&mut key)
-            .map_err(|error| Error::Local(format!("no randomness: {error}")))?;
+            .map_err(|error| Error::Local(format!("cannot generate an idempotency key: {error}")))?;
         Ok(Self::new(method, path, Repeat::WithKey(hex::encode(key))))
     }
 
@@ -81,6 +81,7 @@ impl Request {
         self.header(http::header::CONTENT_TYPE, HeaderValue::from_static(content_type))
     }
 
+    /// Sets a request header, replacing any previous value.
     #[must_use]
     pub fn header(mut self, name: HeaderName, value: HeaderValue) -> Self {
         self.headers.insert(name, value);
@@ -96,6 +97,7 @@ impl Request {
         self
     }
 
+    /// Returns the request's `Idempotency-Key`, if it has one.
     pub fn idempotency_key(&self) -> Option<&str> {
         match &self.repeat {
             Repeat::WithKey(key) => Some(key),
@@ -121,7 +123,7 @@ pub struct Response {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: Bytes,
-    /// The address that answered.
+    /// The address of the node that sent the response.
     pub address: String,
 }
 
@@ -188,6 +190,7 @@ impl Response {
         if self.status.is_success() { None } else { serde_json::from_slice(&self.body).ok() }
     }
 
+    /// Parses the response headers that the API defines.
     pub fn head(&self) -> Head {
         Head::from_headers(&self.headers)
     }
@@ -196,7 +199,7 @@ impl Response {
     pub(crate) fn to_error(&self) -> Error {
         match self.problem() {
             Some(problem) => problem.into(),
-            None => self.unexpected(format!("status {} without a problem", self.status)),
+            None => self.unexpected(format!("status {} without problem details", self.status)),
         }
     }
 

@@ -32,7 +32,7 @@ const RESPONSE_BYTES_MAX: usize = 16 * 1024 * 1024;
 pub(crate) enum AttemptError {
     /// The request was not sent: nothing happened.
     NotSent(String),
-    /// The client does not trust the server, or the reverse. Waiting does not help.
+    /// The TLS handshake failed because one side does not trust the other. Retrying does not help.
     NotTrusted(String),
     /// The request was sent: a change may have happened.
     Unknown(String),
@@ -152,7 +152,8 @@ impl Client {
         None
     }
 
-    /// All addresses, beginning with the one that answered last.
+    /// Returns the indexes of all nodes in the order to try them, starting with the one that
+    /// responded last.
     pub(crate) fn order(&self) -> impl Iterator<Item = usize> + use<> {
         let (first, count) = (self.preferred_node.load(Ordering::Relaxed), self.nodes.len());
         (0..count).map(move |step| (first + step) % count)
@@ -247,7 +248,7 @@ pub(crate) async fn read_response(
     let body = Limited::new(body, RESPONSE_BYTES_MAX)
         .collect()
         .await
-        .map_err(|error| AttemptError::Unknown(format!("the answer broke off: {error}")))?
+        .map_err(|error| AttemptError::Unknown(format!("the response was truncated: {error}")))?
         .to_bytes();
     let (status, headers) = (head.status, head.headers);
     Ok(Response { status, headers, body, address: address.to_owned() })
@@ -310,7 +311,7 @@ fn into_outcome_unknown(mut response: Response) -> Response {
     });
     problem.request_id = last.and_then(|last| last.request_id);
     response.status = StatusCode::GATEWAY_TIMEOUT;
-    response.body = Bytes::from(serde_json::to_vec(&problem).expect("a problem is plain data"));
+    response.body = Bytes::from(serde_json::to_vec(&problem).expect("a `Problem` always serializes"));
     response
 }
 

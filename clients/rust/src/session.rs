@@ -125,7 +125,8 @@ impl Client {
         }
     }
 
-    /// Logs in, unless another call has replaced `old` already.
+    /// Logs in and returns the new `Authorization` header. Skips the login if a concurrent call has
+    /// already replaced the `old` one.
     async fn replace_session(
         &self,
         session: &SharedSession,

@@ -40,7 +40,7 @@ fn system_certificates(named: Option<OsString>) -> Result<Vec<CertificateDer<'st
         None => {
             SYSTEM_ROOTS.iter().find_map(|path| read(Path::new(path)).ok()).ok_or_else(|| {
                 wrong(
-                    "there is no list: name the cluster's CA with --cacert or STRONGROOM_CACERT"
+                    "no CA bundle was found: specify the cluster's CA with --cacert or STRONGROOM_CACERT"
                         .into(),
                 )
             })?
@@ -71,7 +71,7 @@ pub(crate) fn client_certificate_error(error: &rustls::Error) -> Error {
     let why = error.to_string();
     // rustls has no error variant for this case, so match the parser's error name in the message.
     let why = if why.contains("UnsupportedCertVersion") {
-        "it is not of X.509 version 3: issue it again with extensions, such as `extendedKeyUsage = clientAuth`"
+        "it is not an X.509 version 3 certificate: issue it again with extensions, such as `extendedKeyUsage = clientAuth`"
     } else {
         &why
     };
@@ -106,7 +106,7 @@ mod tests {
         let provider = rustls::crypto::aws_lc_rs::default_provider();
         let error = rustls::sign::CertifiedKey::from_der(vec![der.into()], key, &provider);
         let message = client_certificate_error(&error.unwrap_err()).to_string();
-        assert!(message.contains("not of X.509 version 3"), "{message}");
+        assert!(message.contains("not an X.509 version 3 certificate"), "{message}");
     }
 
     #[test]

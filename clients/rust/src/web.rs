@@ -43,7 +43,8 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// `uri` appears in errors, so it must have no password. `authorization` is sent as `Proxy-Authorization`.
+    /// Creates a proxy configuration. `uri` must not contain a password, because it appears in
+    /// errors. `authorization` is sent as `Proxy-Authorization`.
     pub fn new(uri: Uri, mut authorization: Option<HeaderValue>) -> Self {
         if let Some(value) = &mut authorization {
             value.set_sensitive(true);
@@ -74,7 +75,8 @@ impl Web {
         Ok(Self { connector, proxy_for: |_| Ok(None), roots_error: without_roots })
     }
 
-    /// Lets `proxy_for` choose a proxy for each https URL. Plain http never leaves this machine.
+    /// Sets the function that selects a proxy for each HTTPS URL. Plain HTTP is loopback-only and
+    /// never uses a proxy.
     #[must_use]
     pub fn with_proxy(self, proxy_for: fn(&Uri) -> Result<Option<Proxy>, Error>) -> Self {
         Self { proxy_for, ..self }

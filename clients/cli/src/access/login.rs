@@ -26,7 +26,7 @@ use crate::display::target::STDIO_PATH;
 use crate::{CliError, Format, GlobalOptions, access::binding, access::jwt, input::user_file};
 
 #[derive(Args, Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
+#[expect(clippy::struct_excessive_bools, reason = "each bool is a command-line flag")]
 pub struct Login {
     /// Log in with a code that you type on another device, for a machine without a browser
     #[arg(long, group = "way", conflicts_with = "jwt_file")]
@@ -212,7 +212,7 @@ pub(crate) async fn logout(global: &GlobalOptions) -> Result<(), CliError> {
     let saved = sessions.as_ref().and_then(|sessions| sessions.find(client.addresses()));
     let (Some(sessions), Some(saved)) = (sessions, saved) else {
         if global.token()?.is_none() {
-            notice("no session is kept for these addresses");
+            notice("no session is saved for these addresses");
             return Ok(());
         }
         client.logout().await?;
@@ -255,6 +255,6 @@ pub(crate) async fn whoami(global: &GlobalOptions) -> Result<(), CliError> {
             ("groups", list(groups)),
             ("expires", or_dash(*expires_at)),
         ])
-        .and(binding::table(bindings).when_empty("no role: only policies permit anything"))
+        .and(binding::table(bindings).when_empty("no role: your permissions come only from policies"))
     })
 }

@@ -142,7 +142,7 @@ async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> 
             })?;
             if owner.place() == Place::Namespace {
                 notice(
-                    "policies at a key are listed with --key NAME, those of the cluster with --cluster",
+                    "policies attached to a key are listed with --key NAME, those of the cluster with --cluster",
                 );
             }
             Ok(())

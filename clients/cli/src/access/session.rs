@@ -94,7 +94,7 @@ impl SessionStore {
             fs::set_permissions(folder, Permissions::from_mode(0o700))
         };
         made()
-            .map_err(|why| CliError::in_file(folder, format_args!("cannot keep a session: {why}")))
+            .map_err(|why| CliError::in_file(folder, format_args!("cannot save a session: {why}")))
     }
 
     /// Saves a session, replacing any that share an address with it.

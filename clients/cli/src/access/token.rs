@@ -10,7 +10,7 @@ use client::{Client, Place};
 use model_types::Network;
 use wire::{CreateToken, Patch, RenewToken, Span, Time, Token, TokenParent, TokenRole, Tokens};
 
-pub(crate) use self::remarks::about as remarks;
+pub(crate) use self::remarks::about;
 use self::revoke::Revoke;
 use self::selector::TokenSelector;
 use crate::display::output::{facts, list, notice, or_dash, rows};
@@ -80,7 +80,7 @@ async fn call(command: Command, global: &GlobalOptions) -> Result<(), CliError> 
         Command::List { sessions } => {
             let tokens =
                 if sessions { client.sessions().await? } else { client.all_tokens().await? };
-            let remarks = remarks(&tokens, Time::now());
+            let remarks = about(&tokens, Time::now());
             global.show(&Tokens { tokens, next_page_token: None }, |all| {
                 table(&all.tokens, sessions)
             })?;

@@ -247,11 +247,11 @@ fn pick<'a>(joins: &'a [Join], requested: Option<&str>) -> Result<&'a Join, CliE
     match (matching.next(), matching.next()) {
         (Some(join), None) => Ok(join),
         (None, _) => Err(CliError::local(match requested {
-            Some(requested) => format!("no node waits to join as {requested:?}"),
-            None => "no node waits to join".to_owned(),
+            Some(requested) => format!("no node is waiting to join as {requested:?}"),
+            None => "no node is waiting to join".to_owned(),
         })),
         (Some(_), Some(_)) => Err(CliError::local(format!(
-            "several nodes wait to join: name one of them\n{}",
+            "several nodes are waiting to join: name one of them\n{}",
             Page::from(joins_table(joins))
         ))),
     }

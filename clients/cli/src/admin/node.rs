@@ -115,7 +115,7 @@ mod tests {
         let find = |text: &str| text.parse::<NodeArgument>().unwrap().resolve_in(&cluster);
         assert_eq!(find("kms-3").unwrap(), 2);
         assert_eq!(find("2").unwrap(), 2, "digits are an id, whatever the nodes are called");
-        assert_eq!(find("99").unwrap(), 99, "the cluster answers for ids that it does not have");
+        assert_eq!(find("99").unwrap(), 99, "an unknown id is left to the server to reject");
         let refused = find("kms-9").unwrap_err().to_string();
         assert!(refused.contains("no node kms-9") && refused.contains("kms-3 (id 2)"), "{refused}");
     }

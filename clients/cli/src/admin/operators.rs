@@ -99,7 +99,7 @@ pub(crate) async fn run(command: Command, global: &GlobalOptions) -> Result<(), 
             let body =
                 RotateOperators { statement: change.statement, signatures: Bytes64(signatures) };
             global.client()?.rotate_operators(&body).await?;
-            notice("the new operators are in force");
+            notice("the new operators are now active");
             Ok(())
         }
     }

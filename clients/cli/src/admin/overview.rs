@@ -136,7 +136,7 @@ fn describe_bootstrap(installation: Option<&Installation>) -> String {
     }];
     if installation.operator_key_made {
         lines.push(
-            "THE FOUNDING NODE MADE THE OPERATOR KEY: anyone with the shared secret can sign for \
+            "THE BOOTSTRAP NODE CREATED THE OPERATOR KEY: anyone with the shared secret can sign for \
              restore and recover. Replace the key with `strongroom init`"
                 .to_owned(),
         );
@@ -184,7 +184,7 @@ fn age(kek: &Kek, cluster: &ClusterStatus) -> String {
     };
     let absent = match kek.absent.as_slice() {
         [] => String::new(),
-        absent => format!(", not yet in the slots of {}", node::list(absent, cluster)),
+        absent => format!(", not yet in the HSM slots of {}", node::list(absent, cluster)),
     };
     let (made_at, wraps) = (or_dash(kek.made_at), count(kek.wraps.unwrap_or(0), "wrap"));
     format!("made at {made_at}, {rotates}, {wraps}{absent}")

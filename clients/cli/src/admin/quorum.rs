@@ -46,7 +46,7 @@ impl QuorumReport {
         Self { answering: nodes - lost.len(), lost, nodes }
     }
 
-    /// What the operator should do.
+    /// Returns advice on how to restore the cluster's leader or quorum.
     pub(crate) fn next_step(&self) -> &'static str {
         if self.answering >= self.needed() {
             "an election takes seconds. If this lasts, check that the nodes can reach each other's peer \
@@ -69,7 +69,7 @@ impl fmt::Display for QuorumReport {
         if *answering >= self.needed() {
             return write!(
                 f,
-                "no leader: {answering} of {nodes} nodes answer, but elected none yet"
+                "no leader: {answering} of {nodes} nodes answer, but have not elected one yet"
             );
         }
         let name = |lost: &UnreachableVoter| match lost.since {

@@ -74,7 +74,7 @@ pub struct SetSettings {
 }
 
 impl SetSettings {
-    /// Changes the settings that are given, and shows all.
+    /// Applies the settings given on the command line, then prints all cluster settings.
     pub(crate) async fn run(
         &self,
         client: &Client,

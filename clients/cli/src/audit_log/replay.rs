@@ -36,11 +36,12 @@ pub(super) struct TreeReplay {
     /// The oldest leaf index that the cluster retains, according to the prune and restore records
     /// in the export.
     pub(super) minimum: u64,
-    /// The leaves whose outcome the export shows as `unknown`. They must match `renounced`, the
-    /// leaves that a later leaf marks as unknown.
+    /// The audit records whose outcome the export shows as `unknown`. They must equal
+    /// `marked_unknown`, the records that a later record marks as unknown.
     pub(super) unknown: BTreeSet<u64>,
     pub(super) marked_unknown: BTreeSet<u64>,
-    /// Subtree hashes that the latest leaf completed and that are stored in tiles above level 0.
+    /// The Merkle subtree hashes completed by the most recent leaf, for comparison with the
+    /// export's upper-level tiles (c2sp.org/tlog-tiles).
     pub(super) tiled: Vec<(Subtree, Hash)>,
 }
 
@@ -157,7 +158,7 @@ impl TreeReplay {
         let size = checkpoint.size;
         if size < end {
             return Err(CliError::local(format_args!(
-                "leaf {size} was added, or the checkpoint is that of an older export: nothing signs it"
+                "leaf {size} was added, or the checkpoint is that of an older export: no signature covers it"
             )));
         }
         if size > end && header.consistency.is_empty() {
@@ -183,7 +184,7 @@ impl TreeReplay {
         if self.tree.size() < self.end {
             Ok(())
         } else {
-            Err(self.leaf_error("was added: nothing signs it"))
+            Err(self.leaf_error("was added: no signature covers it"))
         }
     }
 

@@ -182,8 +182,8 @@ impl SinkArgs {
     }
 }
 
-/// Accepts the same short forms as `audit search`. A list with a subject is not split here, because subjects may
-/// contain commas.
+/// Expands a comma-separated list of principals, accepting the same short forms as `audit search`.
+/// A list that contains `ISSUER/SUBJECT` is not split, because subjects may contain commas.
 async fn resolve_principals(client: &Client, list: &str) -> Result<String, CliError> {
     let mut resolved = Vec::new();
     for given in list.splitn(if list.contains('/') { 1 } else { usize::MAX }, ',') {

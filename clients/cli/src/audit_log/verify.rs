@@ -244,7 +244,7 @@ fn cosigners(
     if signed.len() <= members.len() / 2 {
         let (signed, all) = (signed.len(), members.len());
         return Err(CliError::local(format_args!(
-            "{signed} of {all} members signed the checkpoint and are admitted by these operators: more than half must"
+            "{signed} of {all} members signed the checkpoint and are admitted by these operators: a majority is required"
         )));
     }
     Ok(signed.into_values().collect::<BTreeSet<_>>().into_iter().collect())

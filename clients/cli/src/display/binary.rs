@@ -91,7 +91,8 @@ impl BinaryOutput {
     }
 }
 
-/// Scripts parse the table from pipes, but `sign FILE > FILE.sig` is almost always meant to get the bytes.
+/// Returns whether stdout is redirected to a regular file. A user who runs `sign FILE > FILE.sig`
+/// probably wants raw bytes, and is warned that the output is a table.
 fn stdout_is_file() -> bool {
     let stdout = std::io::stdout().as_fd().try_clone_to_owned().map(File::from);
     stdout.and_then(|file| file.metadata()).is_ok_and(|metadata| metadata.is_file())

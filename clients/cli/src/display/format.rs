@@ -83,7 +83,7 @@ mod tests {
         let program = GlobalOptions::augment_args(crate::own_commands());
         let words = ["strongroom"].into_iter().chain(words.split(' '));
         let matches = program.try_get_matches_from(words).map_err(|error| error.to_string())?;
-        Ok(*matches.get_one("format").expect("it has a default"))
+        Ok(*matches.get_one("format").expect("`--output` has a default value"))
     }
 
     #[test]

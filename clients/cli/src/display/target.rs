@@ -113,7 +113,8 @@ impl OutputTarget {
         self.writer.get_ref().is_terminal()
     }
 
-    /// Whether writing destroys what is still to be read from `source`.
+    /// Returns whether this output overwrites the input file or device `source` before it has been
+    /// read.
     pub(crate) fn destroys(&self, source: &fs::Metadata) -> bool {
         let Ok(own) = self.writer.get_ref().metadata() else { return false };
         match self.end {
@@ -126,7 +127,7 @@ impl OutputTarget {
         }
     }
 
-    /// The file to delete when the process ends early.
+    /// Returns the temporary file, which must be deleted if the process is interrupted.
     pub(crate) fn temporary(&self) -> Option<&Path> {
         match &self.end {
             FinishStep::Rename(pending) => Some(&pending.temporary),

@@ -69,7 +69,7 @@ pub(crate) fn is_absent(error: &Error) -> bool {
 pub(crate) fn forbidden(error: &Error, place: Option<&str>) -> Option<String> {
     let right = missing_right(error)?;
     let place = place.filter(|_| !right.is_cluster_scoped());
-    let place = place.map(|place| format!("it was asked {place}. ")).unwrap_or_default();
+    let place = place.map(|place| format!("the request was made {place}. ")).unwrap_or_default();
     let is_of_a_key = right.levels() == [model_types::ScopeLevel::Key];
     let only = if is_of_a_key && !right.is_exempt_from_policy_only() {
         ", and so does a key that is policy-only"
@@ -131,7 +131,7 @@ mod tests {
         for (right, has_place, may_be_policy_only) in
             [("decrypt", true, true), ("disable_key", true, false), ("put_issuer", false, false)]
         {
-            assert_eq!(tip(right).contains("asked here"), has_place, "{right}");
+            assert_eq!(tip(right).contains("made here"), has_place, "{right}");
             assert_eq!(tip(right).contains("policy-only"), may_be_policy_only, "{right}");
         }
         let unsigned = refusal(Code::Forbidden, "`development` needs the signatures of 1");

@@ -63,7 +63,7 @@ impl InputEncoding {
         self.decode(read(path)?).map_err(|why| source::read_error(path, why))
     }
 
-    /// Whether the user has named an encoding.
+    /// Returns whether the user passed `--hex`, `--base64` or `--text`.
     pub(crate) fn is_explicit(self) -> bool {
         self.hex || self.base64 || self.text
     }
@@ -158,7 +158,7 @@ pub(crate) fn bytes(path: &Path, name: &str) -> Result<Bytes64, CliError> {
     Ok(decode_bytes(&read(path)?, name))
 }
 
-/// Like [`bytes`], for a file that has been read.
+/// Decodes file content that is raw bytes, base64, or saved command output with the field `name`.
 pub(crate) fn decode_bytes(bytes: &[u8], name: &str) -> Bytes64 {
     let printed = files::decode_text(bytes).and_then(|text| output_field(&text, name));
     decode_if_base64(printed.as_ref().map_or(bytes, String::as_bytes))

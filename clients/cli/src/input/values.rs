@@ -2,12 +2,12 @@
 
 use wire::{Patch, Span, Time};
 
-/// A time, or a duration from now.
+/// Parses an RFC 3339 time, or a duration counted forward from now.
 pub(crate) fn ahead(text: &str) -> Result<Time, String> {
     time(text, |span| Time::now().0.checked_add(span.0))
 }
 
-/// A time, or a duration before now.
+/// Parses an RFC 3339 time, or a duration counted back from now.
 pub(crate) fn ago(text: &str) -> Result<Time, String> {
     time(text, |span| Time::now().0.checked_sub(span.0))
 }

@@ -74,7 +74,7 @@ impl Destroy {
 }
 
 fn confirmation_prompt(key: &Key, version: Option<u32>, last_used_at: Option<Time>) -> String {
-    // An older cluster reports only the primary version, which there is always the latest.
+    // Older servers do not report `latest_version`, but their primary version is always the latest.
     let versions = count(key.latest_version.max(key.primary_version), "version");
     let what = match version {
         Some(version) => format!("version {version} of {} encrypted", key.name),

@@ -60,7 +60,7 @@ impl Drill {
             ))
         })?;
         if !shown.escrow.iter().any(|escrow| escrow.state == KekState::Active) {
-            return Err(CliError::local("the active epoch is not wrapped to this kit"));
+            return Err(CliError::local("the active KEK has not been encrypted for this kit"));
         }
         for escrow in &shown.escrow {
             let mut kek = [0; 16];

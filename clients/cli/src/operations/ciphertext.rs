@@ -72,7 +72,8 @@ pub(crate) async fn reencrypt(
     }
 }
 
-/// Prints either every new ciphertext, in the order of the old ones, or none.
+/// Re-encrypts the ciphertexts and prints the results in input order. Prints nothing if any of them
+/// fails.
 async fn reencrypt_and_print(
     reencrypt: &Reencrypt,
     key: &str,

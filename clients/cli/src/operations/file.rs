@@ -182,7 +182,7 @@ pub(crate) async fn transfer(
         let outcome = work(&mut target, &bar);
         bar.finish_and_clear();
         let outcome = outcome.and_then(|()| target.finish().map_err(CliError::local));
-        // After an interrupt there is no receiver any more.
+        // Ignore a send error: the receiver is dropped after SIGINT or SIGTERM.
         let _ = sender.send(outcome);
     });
     tokio::select! {

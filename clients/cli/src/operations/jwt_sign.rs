@@ -56,7 +56,8 @@ impl Sign {
         };
         let parts = [json!({"alg": alg, "kid": kid, "typ": typ}), claims.into()];
         let input = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
-        // With the version and the scheme pinned, a concurrent rotation cannot contradict the header.
+        // Sign with an explicit key version and scheme, so that the signature matches the JWT
+        // header even if the key is rotated concurrently.
         let item = wire::Sign {
             message: Some(input.clone().into_bytes().into()),
             scheme: Scheme::from_rsa_jws(alg),

@@ -40,11 +40,11 @@ pub(super) async fn warnings(client: &Client) -> Vec<String> {
     if settings.minting == Some(Minting::Open) {
         lines.push(
             "minting is open, so admins and operators can give themselves every role: \
-             `cluster settings --minting within` keeps duties apart"
+             `cluster settings --minting within` enforces separation of duties"
                 .to_owned(),
         );
     }
-    lines.extend(token::remarks(&tokens.tokens, Time::now()));
+    lines.extend(token::about(&tokens.tokens, Time::now()));
     let inherited = admins.iter().filter(|binding| binding.inherited).count();
     if inherited > 0 {
         lines.push(format!(

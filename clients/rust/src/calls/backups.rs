@@ -33,7 +33,7 @@ impl Client {
                 None => all = Some(next),
             }
             if page.page_token.is_none() {
-                return Ok(all.expect("there was a page"));
+                return Ok(all.expect("at least one page was fetched"));
             }
         }
     }

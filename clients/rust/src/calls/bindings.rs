@@ -36,6 +36,7 @@ impl Client {
         self.all_pages(request, |page: Bindings| (page.bindings, page.next_page_token))
     }
 
+    /// Deletes a role binding.
     pub async fn delete_binding(&self, place: &Place, id: &str) -> Result<(), Error> {
         self.delete(&format!("{}/{}", path(place)?, encode(id))).await
     }

@@ -36,12 +36,15 @@ impl Client {
         Ok(self.call(request).await?.value)
     }
 
+    /// Permanently removes a node. With `force`, proceeds even if the cluster could then tolerate
+    /// no further failure.
     pub async fn remove_node(&self, node: NodeId, force: bool) -> Result<(), Error> {
         let force = if force { "?force=true" } else { "" };
         self.delete(&format!("/v1/cluster/nodes/{node}{force}")).await
     }
 
-    /// Removes a node whose HSM is lost. The leader rotates every key that this HSM could open.
+    /// Removes a node whose HSM is lost. The leader then rotates the exposed encryption keys;
+    /// asymmetric, MAC, imported and deterministic keys are left to their owners.
     pub async fn evict_lost(&self, node: NodeId, force: bool) -> Result<(), Error> {
         let force = if force { "&force=true" } else { "" };
         self.delete(&format!("/v1/cluster/nodes/{node}?hsm_lost=true{force}")).await
@@ -54,6 +57,7 @@ impl Client {
         Ok(self.call(with_page(request, page)).await?.value)
     }
 
+    /// Transfers Raft leadership to the node `to`, or to any healthy node.
     pub async fn transfer_leader(&self, to: Option<NodeId>) -> Result<(), Error> {
         let request = Request::new(Method::POST, "/v1/cluster/transfer-leader", Repeat::Never);
         self.call::<IgnoredAny>(request.json(&TransferLeader { to })?).await.map(drop)
@@ -80,10 +84,12 @@ impl Client {
         Ok(self.call(request).await?.value)
     }
 
+    /// Returns the cluster settings.
     pub async fn settings(&self) -> Result<Settings, Error> {
         self.read("/v1/cluster/settings").await
     }
 
+    /// Changes the cluster settings that `patch` specifies.
     pub async fn update_settings(&self, patch: &SettingsPatch) -> Result<Settings, Error> {
         let request = self.change_request(Method::PATCH, "/v1/cluster/settings")?.json(patch)?;
         Ok(self.call(request).await?.value)

@@ -19,7 +19,7 @@ impl Client {
         self.with_key_fetch_timeout().value(self.put_request(path(name, ""), body)).await
     }
 
-    /// As [`Self::put_issuer`], with further settings.
+    /// Creates or replaces an issuer, with the additional settings in `options`.
     pub async fn put_issuer_with(
         &self,
         name: &str,
@@ -46,10 +46,12 @@ impl Client {
         })
     }
 
+    /// Returns an issuer's settings and the state of its signing keys.
     pub fn issuer(&self, name: &str) -> Call<'_, Issuer> {
         self.value(Ok(Request::get(path(name, ""))))
     }
 
+    /// Deletes an issuer, which invalidates its credentials and sessions.
     pub async fn delete_issuer(&self, name: &str) -> Result<(), Error> {
         self.delete(&path(name, "")).await
     }

@@ -8,10 +8,12 @@ use crate::request::encode;
 use crate::{Client, Error};
 
 impl Client {
+    /// Creates a token with which new nodes can request to join the cluster.
     pub async fn create_join_token(&self, body: &CreateJoinToken) -> Result<JoinToken, Error> {
         self.change("/v1/cluster/join-tokens", Some(body)).await
     }
 
+    /// Lists the join tokens, without their secrets.
     pub async fn join_tokens(&self) -> Result<Vec<JoinTokenStatus>, Error> {
         let JoinTokens { join_tokens } = self.read("/v1/cluster/join-tokens").await?;
         Ok(join_tokens)
@@ -27,6 +29,7 @@ impl Client {
         .await
     }
 
+    /// Revokes a join token.
     pub async fn revoke_join_token(&self, id: &str) -> Result<(), Error> {
         self.delete(&format!("/v1/cluster/join-tokens/{}", encode(id))).await
     }

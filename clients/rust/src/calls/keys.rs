@@ -9,6 +9,7 @@ use super::{key_path, version_path, with_page};
 use crate::{Client, Error, Request};
 
 impl Client {
+    /// Creates a key and returns its metadata.
     pub async fn create_key(&self, body: &CreateKey) -> Result<Key, Error> {
         self.change("/v1/keys", Some(body)).await
     }
@@ -79,23 +80,28 @@ impl Client {
         }
     }
 
+    /// Changes the key attributes that `patch` specifies.
     pub async fn update_key(&self, name: &str, patch: &UpdateKey) -> Result<Key, Error> {
         let request = self.change_request(Method::PATCH, key_path(name, ""))?.json(patch)?;
         Ok(self.call(request).await?.value)
     }
 
+    /// Adds a key version and makes it the primary one.
     pub async fn rotate_key(&self, name: &str) -> Result<Key, Error> {
         self.change::<(), _>(&key_path(name, "/rotate"), None).await
     }
 
+    /// Disables a key until [`Client::enable_key`] is called.
     pub async fn disable_key(&self, name: &str) -> Result<Key, Error> {
         self.change::<(), _>(&key_path(name, "/disable"), None).await
     }
 
+    /// Enables a disabled or suspended key.
     pub async fn enable_key(&self, name: &str) -> Result<Key, Error> {
         self.change::<(), _>(&key_path(name, "/enable"), None).await
     }
 
+    /// Schedules a key for destruction after a waiting period.
     pub async fn schedule_destruction(
         &self,
         name: &str,
@@ -104,18 +110,22 @@ impl Client {
         self.change(&key_path(name, "/schedule-destruction"), Some(body)).await
     }
 
+    /// Cancels a key's scheduled destruction.
     pub async fn cancel_destruction(&self, name: &str) -> Result<Key, Error> {
         self.change::<(), _>(&key_path(name, "/cancel-destruction"), None).await
     }
 
+    /// Disables one version of a key.
     pub async fn disable_version(&self, name: &str, version: u32) -> Result<Version, Error> {
         self.change::<(), _>(&version_path(name, version, "disable"), None).await
     }
 
+    /// Enables a disabled or suspended key version.
     pub async fn enable_version(&self, name: &str, version: u32) -> Result<Version, Error> {
         self.change::<(), _>(&version_path(name, version, "enable"), None).await
     }
 
+    /// Schedules one key version for destruction after a waiting period.
     pub async fn schedule_version_destruction(
         &self,
         name: &str,
@@ -125,6 +135,7 @@ impl Client {
         self.change(&version_path(name, version, "schedule-destruction"), Some(body)).await
     }
 
+    /// Cancels a key version's scheduled destruction.
     pub async fn cancel_version_destruction(
         &self,
         name: &str,

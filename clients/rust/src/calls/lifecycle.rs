@@ -7,6 +7,7 @@ use super::{Call, key_path, version_path};
 use crate::Client;
 
 impl Client {
+    /// Activates a key ahead of its activation date.
     pub fn activate_key(&self, name: &str) -> Call<'_, Key> {
         self.value(self.change_request(Method::POST, key_path(name, "/activate")))
     }
@@ -42,18 +43,22 @@ impl Client {
         self.value(self.post_request(key_path(name, "/primary"), &SetPrimary { version }))
     }
 
+    /// Activates a key version ahead of its activation date.
     pub fn activate_version(&self, name: &str, version: u32) -> Call<'_, Version> {
         self.value(self.change_request(Method::POST, version_path(name, version, "activate")))
     }
 
+    /// Restricts a key version to decrypting and verifying, until it is enabled again.
     pub fn suspend_version(&self, name: &str, version: u32) -> Call<'_, Version> {
         self.value(self.change_request(Method::POST, version_path(name, version, "suspend")))
     }
 
+    /// Permanently restricts a key version to decrypting and verifying.
     pub fn deactivate_version(&self, name: &str, version: u32) -> Call<'_, Version> {
         self.value(self.change_request(Method::POST, version_path(name, version, "deactivate")))
     }
 
+    /// Marks a key version as compromised. This cannot be undone.
     pub fn compromise_version(
         &self,
         name: &str,

@@ -10,6 +10,7 @@ use crate::{Answered, Client, Error, Request};
 const MACHINES: &str = "/v1/machines";
 
 impl Client {
+    /// Creates a machine: an identity for a workload that logs in with a secret.
     pub fn create_machine(&self, body: &CreateMachine) -> Call<'_, Machine> {
         self.value(self.post_request(MACHINES.to_owned(), body))
     }
@@ -21,6 +22,7 @@ impl Client {
         })
     }
 
+    /// Returns a machine identity and the metadata of its secrets.
     pub fn machine(&self, machine: &str) -> Call<'_, Machine> {
         self.value(Ok(Request::get(path(machine, ""))))
     }
@@ -30,6 +32,7 @@ impl Client {
         self.delete(&path(machine, "")).await
     }
 
+    /// Creates a login secret for a machine. The secret cannot be retrieved again.
     pub fn create_machine_secret(
         &self,
         machine: &str,
@@ -38,6 +41,7 @@ impl Client {
         self.value_with_head(self.post_request(path(machine, "/secrets"), body))
     }
 
+    /// Revokes one of a machine's login secrets.
     pub async fn revoke_machine_secret(&self, machine: &str, id: &str) -> Result<(), Error> {
         self.delete(&path(machine, &format!("/secrets/{}", encode(id)))).await
     }

@@ -10,6 +10,7 @@ use crate::{Client, Error, Request};
 const NAMESPACES: &str = "/v1/namespaces";
 
 impl Client {
+    /// Creates a namespace.
     pub fn create_namespace(&self, body: &CreateNamespace) -> Call<'_, Namespace> {
         self.value(self.post_request(NAMESPACES.to_owned(), body))
     }
@@ -20,10 +21,12 @@ impl Client {
         self.all_pages(request, |page: Namespaces| (page.namespaces, page.next_page_token))
     }
 
+    /// Returns a namespace with its quotas and usage.
     pub fn namespace(&self, name: &str) -> Call<'_, Namespace> {
         self.value(Ok(Request::get(path(name, ""))))
     }
 
+    /// Changes a namespace's labels or quotas.
     pub fn update_namespace(&self, name: &str, patch: &UpdateNamespace) -> Call<'_, Namespace> {
         self.value(self.change_request(Method::PATCH, path(name, "")).and_then(|it| it.json(patch)))
     }

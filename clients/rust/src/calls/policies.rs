@@ -18,6 +18,7 @@ impl Client {
         self.value(self.put_request(self.policy_path(place, id), body))
     }
 
+    /// Returns a policy, including its Cedar text.
     pub fn policy(&self, place: &Place, id: &str) -> Call<'_, Policy> {
         self.value(Ok(Request::get(self.policy_path(place, id))))
     }
@@ -28,6 +29,7 @@ impl Client {
         self.all_pages(request, |page: Policies| (page.policies, page.next_page_token))
     }
 
+    /// Deletes a policy.
     pub async fn delete_policy(&self, place: &Place, id: &str) -> Result<(), Error> {
         self.delete(&self.policy_path(place, id)).await
     }
@@ -53,6 +55,7 @@ impl Client {
         Ok(false)
     }
 
+    /// Returns the Cedar schema and the built-in roles.
     pub fn policy_schema(&self) -> Call<'_, PolicySchema> {
         self.value(Ok(Request::get("/v1/policies/schema")))
     }

@@ -9,10 +9,12 @@ use super::{Call, Results, key_operation, key_path};
 use crate::{Client, Request};
 
 impl Client {
+    /// Signs a message or digest with the key's primary version.
     pub fn sign(&self, key: &str, item: &Sign) -> Call<'_, Signature> {
         self.value(key_operation(key, "/sign", item))
     }
 
+    /// Signs several messages in one request, and returns one result per item.
     pub fn sign_batch(&self, key: &str, batch: Vec<Sign>) -> Call<'_, Results<Signature>> {
         let path = key_path(key, "/sign");
         Box::pin(async move { self.batch(&path, batch).await })
@@ -38,15 +40,18 @@ impl Client {
         self.value(key_operation(key, "/verify", item))
     }
 
+    /// Verifies several signatures in one request, and returns one result per item.
     pub fn verify_batch(&self, key: &str, batch: Vec<Verify>) -> Call<'_, Results<Verified>> {
         let path = key_path(key, "/verify");
         Box::pin(async move { self.batch(&path, batch).await })
     }
 
+    /// Computes the MAC of a message.
     pub fn mac(&self, key: &str, item: &MakeMac) -> Call<'_, Mac> {
         self.value(key_operation(key, "/mac", item))
     }
 
+    /// Computes several MACs in one request, and returns one result per item.
     pub fn mac_batch(&self, key: &str, batch: Vec<MakeMac>) -> Call<'_, Results<Mac>> {
         let path = key_path(key, "/mac");
         Box::pin(async move { self.batch(&path, batch).await })
@@ -57,6 +62,7 @@ impl Client {
         self.value(key_operation(key, "/verify-mac", item))
     }
 
+    /// Verifies several MACs in one request, and returns one result per item.
     pub fn verify_mac_batch(
         &self,
         key: &str,
@@ -66,6 +72,7 @@ impl Client {
         Box::pin(async move { self.batch(&path, batch).await })
     }
 
+    /// Computes the digest of a message on the server.
     pub fn hash(&self, body: &HashRequest) -> Call<'_, Digest> {
         self.value(Request::usage("/v1/hash").json(body))
     }

@@ -11,6 +11,7 @@ const SINKS: &str = "/v1/audit/sinks";
 const WITNESSES: &str = "/v1/audit/witnesses";
 
 impl Client {
+    /// Creates a sink: an external destination for audit records.
     pub async fn create_sink(&self, body: &CreateSink) -> Result<Sink, Error> {
         self.change(SINKS, Some(body)).await
     }
@@ -29,10 +30,12 @@ impl Client {
         self.read(SINKS).await
     }
 
+    /// Returns an audit sink's settings and delivery progress.
     pub async fn sink(&self, id: &str) -> Result<Sink, Error> {
         self.read(&path(id)).await
     }
 
+    /// Changes an audit sink's settings.
     pub async fn update_sink(&self, id: &str, body: &UpdateSink) -> Result<Sink, Error> {
         self.patch(&path(id), body).await
     }
@@ -47,14 +50,17 @@ impl Client {
         self.patch(&path(id), &Extended { base, extension: transport }).await
     }
 
+    /// Deletes an audit sink.
     pub async fn delete_sink(&self, id: &str) -> Result<(), Error> {
         self.delete(&path(id)).await
     }
 
+    /// Lists the external witnesses that cosign the audit log.
     pub async fn witnesses(&self) -> Result<Witnesses, Error> {
         self.read(WITNESSES).await
     }
 
+    /// Replaces the list of audit log witnesses.
     pub async fn update_witnesses(&self, body: &UpdateWitnesses) -> Result<Witnesses, Error> {
         self.patch(WITNESSES, body).await
     }

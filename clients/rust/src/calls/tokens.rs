@@ -7,6 +7,7 @@ use crate::request::encode;
 use crate::{Client, Error, Request};
 
 impl Client {
+    /// Creates a bearer token. Its secret cannot be retrieved again.
     pub async fn create_token(&self, body: &CreateToken) -> Result<CreatedToken, Error> {
         self.change("/v1/tokens", Some(body)).await
     }
@@ -27,6 +28,7 @@ impl Client {
         self.all_pages(Request::get("/v1/tokens").query("kind", TokenKind::Session), split_page)
     }
 
+    /// Extends a token's lifetime.
     pub fn renew_token(&self, id: &str, body: &RenewToken) -> Call<'_, Token> {
         self.value(self.post_request(format!("/v1/tokens/{}/renew", encode(id)), body))
     }

@@ -9,10 +9,12 @@ use super::{Call, key_operation, key_path};
 use crate::{Answered, Client, Request};
 
 impl Client {
+    /// Wraps key material, or another key of the cluster, under `key`.
     pub fn wrap_key(&self, key: &str, body: &Wrap) -> Call<'_, Wrapped> {
         self.value(key_operation(key, "/wrap", body))
     }
 
+    /// Unwraps key material that was wrapped under `key`.
     pub fn unwrap_key(&self, key: &str, body: &Unwrap) -> Call<'_, Answered<KeyMaterial>> {
         self.value_with_head(key_operation(key, "/unwrap", body))
     }
@@ -26,18 +28,23 @@ impl Client {
         self.value(self.post_request(key_path(name, "/import-parameters"), body))
     }
 
+    /// Imports key material that was encrypted to the public key from
+    /// [`Client::import_parameters`].
     pub fn import_key(&self, name: &str, body: &Import) -> Call<'_, Key> {
         self.value(self.post_request(key_path(name, "/import"), body))
     }
 
+    /// Exports the material of an exportable key.
     pub fn export_key(&self, name: &str, body: &ExportRequest) -> Call<'_, Answered<KeyMaterial>> {
         self.value_with_head(key_operation(name, "/export", body))
     }
 
+    /// Creates an encrypted backup of one key with all its versions.
     pub fn backup_key(&self, name: &str, body: &KeyBackupRequest) -> Call<'_, KeyBackup> {
         self.value(key_operation(name, "/backup", body))
     }
 
+    /// Restores a key from the output of [`Client::backup_key`].
     pub fn restore_key(&self, body: &RestoreKey) -> Call<'_, Key> {
         self.value(self.post_request("/v1/keys/restore".to_owned(), body))
     }

@@ -9,10 +9,12 @@ use crate::request::encode;
 use crate::{Client, Error};
 
 impl Client {
+    /// Returns the operators' public keys, and how many of them must sign to admit a node.
     pub async fn operators(&self) -> Result<ClusterOperators, Error> {
         self.read("/v1/cluster/operators").await
     }
 
+    /// Replaces the operators' public keys, as authorized by the signed statement in `body`.
     pub async fn rotate_operators(&self, body: &RotateOperators) -> Result<(), Error> {
         self.change_without_result("/v1/cluster/operators", Some(body)).await
     }
@@ -22,6 +24,7 @@ impl Client {
         self.read("/v1/cluster/ca").await
     }
 
+    /// Creates a new cluster CA, which starts issuing node certificates after the delay `after`.
     pub async fn rotate_ca(&self, after: Option<Span>) -> Result<(), Error> {
         self.change_without_result("/v1/cluster/rotate-ca", Some(&RotateCa { after })).await
     }
@@ -42,6 +45,7 @@ impl Client {
         self.change("/v1/cluster/recovery-kits", Some(body)).await
     }
 
+    /// Removes a recovery kit, so that it cannot recover future key-encryption keys.
     pub async fn drop_recovery_kit(&self, id: &str) -> Result<(), Error> {
         self.delete(&format!("/v1/cluster/recovery-kits/{}", encode(id))).await
     }

@@ -362,7 +362,7 @@ async fn trust_connection_and_protocol_errors_are_distinct() {
     let distrusting = Client::builder([&here.address]).ca_pem(other.ca.as_str()).build().unwrap();
     let error = distrusting.key("a").await.unwrap_err();
     assert!(error.to_string().contains("--cacert"), "{error}");
-    assert!(started.elapsed() < Duration::from_secs(2), "a wrong certificate does not pass");
+    assert!(started.elapsed() < Duration::from_secs(2), "an untrusted certificate must fail without retries");
 
     let alone = Client::builder([unused_address().await])
         .ca_pem(other.ca.as_str())
@@ -376,9 +376,9 @@ async fn trust_connection_and_protocol_errors_are_distinct() {
     for micros in (50_000..56_000).step_by(400) {
         let client = alone.with_deadline(Duration::from_micros(micros));
         let Error::Unreachable { tried, .. } = client.key("a").await.unwrap_err() else {
-            panic!("nobody is there")
+            panic!("expected `Error::Unreachable`")
         };
-        assert_eq!(tried.len(), 1, "the reason is told");
+        assert_eq!(tried.len(), 1, "the error must include the connection failure");
     }
 
     let odd = MockNode::start(&[MockReply::Nonsense]).await;
@@ -407,7 +407,7 @@ async fn a_login_shows_no_token_and_spends_a_secret_once() {
     let login = r#"{"method": "machine", "secret": "srm.1.x"}"#;
     let error = client(&[&node], &[]).login(&serde_json::from_str(login).unwrap()).await;
     assert!(!error.unwrap_err().is_definite());
-    let [seen] = &node.seen()[..] else { panic!("it was repeated") };
+    let [seen] = &node.seen()[..] else { panic!("the login must be sent exactly once") };
     assert!(!seen.headers.contains_key("idempotency-key"));
     assert!(!seen.headers.contains_key("authorization"));
 }

@@ -14,11 +14,11 @@ pub(super) fn between(old: &Issuer, new: &Issuer) -> Option<String> {
     let lines = lines(&settings(old), &settings(new));
     let sessions = match &lines[..] {
         [] => return None,
-        [only] if only.starts_with("keys: ") => "the sessions of keys that are gone",
+        [only] if only.starts_with("keys: ") => "the sessions created with removed keys",
         [..] => "its sessions",
     };
     let (name, lines) = (&new.name, lines.join("\n  "));
-    Some(format!("warning: {name} was replaced whole, and {sessions} have ended:\n  {lines}"))
+    Some(format!("warning: {name} was replaced entirely, and {sessions} have ended:\n  {lines}"))
 }
 
 type Settings = BTreeMap<String, String>;

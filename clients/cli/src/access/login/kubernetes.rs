@@ -9,7 +9,8 @@ pub(super) const SECRETS: &str = "/var/run/secrets";
 const PROJECTED: &str = "strongroom/token";
 const AUTOMOUNTED: &str = "kubernetes.io/serviceaccount/token";
 
-/// The projected token, or else the automounted one, which an issuer may be set up to accept.
+/// Returns the path of the pod's projected service account token. Falls back to the automounted
+/// token, which an issuer may be configured to accept.
 pub(super) fn token_file(secrets: &Path) -> Result<PathBuf, CliError> {
     let files = [secrets.join(PROJECTED), secrets.join(AUTOMOUNTED)];
     // Treat an inaccessible file as present, so that reading it reports the real error.
@@ -19,7 +20,8 @@ pub(super) fn token_file(secrets: &Path) -> Result<PathBuf, CliError> {
     })
 }
 
-/// The likely reason why the token in this file was rejected.
+/// Returns a tip for a rejected login if `file` is the automounted token, which usually has the
+/// wrong audience.
 pub(super) fn advice(file: &Path) -> Option<String> {
     file.ends_with(AUTOMOUNTED).then(|| {
         format!(

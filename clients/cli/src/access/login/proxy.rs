@@ -14,7 +14,7 @@ pub(super) fn from_environment(target: &Uri) -> Result<Option<Proxy>, Error> {
 }
 
 fn select(target: &Uri, variable: impl Fn(&str) -> Option<String>) -> Result<Option<Proxy>, Error> {
-    // As in curl, the lower-case name wins.
+    // As in curl, the lower-case environment variable takes precedence over the upper-case one.
     let first =
         |names: [&str; 2]| names.into_iter().filter_map(&variable).find(|it| !it.trim().is_empty());
     let Some(url) = first(["https_proxy", "HTTPS_PROXY"]) else { return Ok(None) };
@@ -22,7 +22,7 @@ fn select(target: &Uri, variable: impl Fn(&str) -> Option<String>) -> Result<Opt
     if exceptions.split([',', ' ']).any(|entry| exempts(entry, target)) {
         return Ok(None);
     }
-    // The value is not quoted, because it may contain a password.
+    // The error omits the proxy URL, because it may contain a password.
     let expected = "HTTPS_PROXY must be http://[USER:PASSWORD@]HOST[:PORT], or the same with https";
     proxy_at(url.trim()).map(Some).ok_or_else(|| Error::Local(expected.to_owned()))
 }

@@ -125,7 +125,7 @@ mod tests {
         let auditor = token("a", "a", &[TokenRole::Auditor], None);
         let tokens = [operator("1", None), operator("2", Some(999)), auditor];
         assert!(is_last_token_creator(&tokens, "1", NOW));
-        assert!(!is_last_token_creator(&tokens, "2", NOW), "another one is left");
+        assert!(!is_last_token_creator(&tokens, "2", NOW), "another token can still create tokens");
         assert!(!is_last_token_creator(&tokens, "a", NOW));
         assert!(!is_last_token_creator(
             &[operator("1", None), operator("2", Some(1001))],

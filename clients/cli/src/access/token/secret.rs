@@ -47,7 +47,8 @@ impl<'a> PastedCredential<'a> {
     }
 }
 
-/// The id within a credential. Any other argument is returned unchanged.
+/// Returns the id part if `argument` contains a token or machine secret. Otherwise returns it
+/// unchanged.
 pub(crate) fn id_of(argument: String) -> String {
     match PastedCredential::find(&argument) {
         Some(

@@ -74,7 +74,7 @@ fn warnings_of(node: &NodeStatus) -> impl Iterator<Item = String> {
 fn node_problems(node: &NodeStatus) -> Vec<String> {
     let mut lines = Vec::new();
     if node.phase.is_none() {
-        let heard = node.last_contact.map(|at| format!(" (last heard of at {at})"));
+        let heard = node.last_contact.map(|at| format!(" (last contact at {at})"));
         let heard = heard.unwrap_or_default();
         let why = node.no_answer.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
         lines.push(format!("does not answer{heard}{why}"));
@@ -89,10 +89,10 @@ fn node_problems(node: &NodeStatus) -> Vec<String> {
     let profile = node.hsm.iter().flat_map(|hsm| hsm.profile.split("; "));
     let is_urgent =
         |part: &&str| part.starts_with("REPLACE THIS TOKEN") || part.starts_with("SHARED WITH");
-    lines.extend(profile.filter(is_urgent).map(|part| format!("says of its HSM: {part}")));
+    lines.extend(profile.filter(is_urgent).map(|part| format!("reports an HSM problem: {part}")));
     if let Some(storage) = node.storage.filter(|storage| storage.state != StorageState::Ok) {
         let (state, free) = (storage.state, storage.free_bytes >> 20);
-        lines.push(format!("runs out of disk space: {state}, {free} MiB free"));
+        lines.push(format!("is running out of disk space: {state}, {free} MiB free"));
     }
     if let Some(recovery) = &node.recovery {
         let reason = recovery.reason.as_ref();
@@ -177,7 +177,7 @@ mod tests {
             "Luna; SHARED WITH kms-1: they fail together".into();
         assert_eq!(
             lines(&cluster),
-            ["kms-3 (id 2) says of its HSM: SHARED WITH kms-1: they fail together"]
+            ["kms-3 (id 2) reports an HSM problem: SHARED WITH kms-1: they fail together"]
         );
     }
 
@@ -198,9 +198,9 @@ mod tests {
         assert_eq!(
             lines,
             [
-                "kms-3 (id 2) does not answer (last heard of at 2026-07-01T00:00:00.000Z): connection refused",
+                "kms-3 (id 2) does not answer (last contact at 2026-07-01T00:00:00.000Z): connection refused",
                 "kms-3 (id 2) warns of `backup.folder`: /srv/kms: No such file or directory",
-                "kms-3 (id 2) runs out of disk space: low, 5 MiB free",
+                "kms-3 (id 2) is running out of disk space: low, 5 MiB free",
                 "kms-3 (id 2) found its state damaged at its last start: a checksum is wrong",
                 "kms-3 (id 2) keeps damaged files until you remove them: state-1",
             ]

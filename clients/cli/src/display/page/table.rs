@@ -133,7 +133,7 @@ fn plain() -> comfy_table::Table {
 /// Renders a table without left padding.
 fn text(mut table: comfy_table::Table) -> String {
     for column in table.column_iter_mut() {
-        column.set_padding((0, u16::try_from(GAP).expect("it is small")));
+        column.set_padding((0, u16::try_from(GAP).expect("the column gap fits in a u16")));
     }
     table.trim_fmt()
 }
@@ -217,7 +217,7 @@ mod tests {
             assert!(words.iter().all(|word| text.contains(word)), "{width}:\n{text}");
         }
         let narrow = nodes().render(OutputLayout { width: Some(40), wide: true });
-        assert_eq!(narrow.lines().next(), Some("NODE     1"), "each row by itself");
+        assert_eq!(narrow.lines().next(), Some("NODE     1"), "each row must be printed as a name-value list");
     }
 
     #[test]

@@ -84,7 +84,7 @@ fn unsupported_rename_method_is_skipped() {
     naming::try_methods(&[fails::<EINVAL>, fails::<EPERM>, last], &made, &free).unwrap();
     assert_eq!(names(directory.path()), ["free"]);
     let refused = naming::try_methods(&[fails::<ENOSPC>, last], &free, &made).unwrap_err();
-    assert_eq!(refused.kind(), io::ErrorKind::StorageFull, "that is no reason to try another way");
+    assert_eq!(refused.kind(), io::ErrorKind::StorageFull, "a full disk must not trigger a fallback");
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn a_pipe_is_written_and_stays() {
     assert_eq!(names(directory.path()), ["pipe"]);
 }
 
-/// Needs permission to create device nodes, which root has outside of most containers.
+/// This test needs permission to create device nodes, which root has outside of most containers.
 #[test]
 fn a_device_is_written_and_stays() {
     let directory = tempfile::tempdir().unwrap();

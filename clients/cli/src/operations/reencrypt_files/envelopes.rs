@@ -40,8 +40,8 @@ impl ReencryptJob<'_> {
         }
         let header = StreamHeader::read(&mut file).map_err(ItemError::local)?;
         let wrapped = header.wrapped_key().to_vec();
-        // A file whose header was rewrapped kept its data key, which anyone with the previous key
-        // version can know.
+        // Rewrapping a file's header does not change its data key, so anyone who has the previous
+        // key version may still know that data key.
         let is_exposed = self.options.makes_data_keys() && header.was_rewrapped();
         match self.outdated_version(&wrapped, is_exposed)? {
             None => {}

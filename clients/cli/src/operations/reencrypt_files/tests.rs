@@ -188,7 +188,7 @@ fn encrypted_files_move_once_and_keep_their_content_and_mode() {
     let (report, code) = scene.run("");
     assert!(
         fs::read(scene.path("below/large")).unwrap().ends_with(&before[200..]),
-        "the chunks stay"
+        "the encrypted chunks must be unchanged"
     );
     let counts = ["reencrypted", "current", "skipped_files"].map(|name| report[name].as_u64());
     assert_eq!((counts, &report["left"], code), ([3, 1, 3].map(Some), &json!([]), 0));
