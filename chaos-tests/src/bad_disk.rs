@@ -57,6 +57,7 @@ const CONTROL_BYTES: u64 = 4096;
 const PATTERN_OFFSET: u64 = 64;
 
 impl BadDisk {
+    /// Compiles the preload library and creates its control file in `folder`.
     pub fn new(folder: &Path, name: &str) -> Self {
         let flags = ["-shared", "-fPIC", "-ldl"];
         let library = tools::build(include_str!("tools/bad_disk.c"), "bad_disk.so", &flags, folder);
@@ -81,6 +82,7 @@ impl BadDisk {
         self.write(0, fault.as_str());
     }
 
+    /// Stops injecting the disk fault.
     pub fn heal(&self) {
         self.write(0, "");
     }
@@ -91,6 +93,7 @@ impl BadDisk {
         text.lines().map(str::to_owned).collect()
     }
 
+    /// Waits until the fault has affected a file operation. Panics after `limit`.
     pub async fn await_hit(&self, limit: Duration) {
         let give_up = Instant::now() + limit;
         while self.hits().is_empty() {

@@ -64,6 +64,7 @@ fn debian(program: &str) -> Command {
     command
 }
 
+/// Returns a `docker` command with these arguments.
 pub fn docker(arguments: &[&str]) -> Command {
     let mut command = debian("docker");
     command.args(arguments);
@@ -78,6 +79,7 @@ pub struct Checkout {
 }
 
 impl Checkout {
+    /// Copies the working tree into a new temporary directory.
     pub fn fresh() -> Self {
         build_stub_base_image();
         let folder = TempDir::with_prefix("strongroom-checkout-").expect("a temporary folder");
@@ -96,7 +98,7 @@ impl Checkout {
         run(Command::new("sh").args(["-ec", copy, "sh"]).arg(self.path()).current_dir(root));
     }
 
-    /// Replaces the Compose file, its configurations and its image by the released ones.
+    /// Replaces the Compose file, the node configurations and the image with those of release 0.1.
     pub fn as_released(&self, program: &Path) {
         let released = self.path().join("docker/released");
         let put = |name: &str, to: &str| {
@@ -197,11 +199,11 @@ impl WorkloadTarget for Containers<'_> {
     fn client_with(&self, attempt: Duration) -> Client {
         Client::builder([8443, 8453, 8463].map(|port| format!("https://localhost:{port}")))
             .ca_file(&self.ca)
-            .expect("the CA is a file")
+            .expect("the CA file is readable")
             .token(self.token.clone())
             .attempt_timeout(attempt)
             .build()
-            .expect("the addresses are good")
+            .expect("the addresses are valid")
     }
 }
 
@@ -217,6 +219,7 @@ impl<'a> Containers<'a> {
         self.client_with(Duration::from_secs(5))
     }
 
+    /// Waits until a node reports itself as leader, and returns its index.
     pub async fn leader(&self) -> usize {
         let client = self.client_with(Duration::from_millis(500));
         let give_up = Instant::now() + SERVE_TIMEOUT;
@@ -232,6 +235,7 @@ impl<'a> Containers<'a> {
         }
     }
 
+    /// Waits until the node serves requests and knows a leader.
     pub async fn await_serving(&self, node: usize) {
         let client = self.client().pinned(node).with_deadline(Duration::from_secs(1));
         let give_up = Instant::now() + SERVE_TIMEOUT;
@@ -240,7 +244,7 @@ impl<'a> Containers<'a> {
             if let Ok(Health { phase: Phase::Serving, leader: Some(_), .. }) = seen {
                 return;
             }
-            assert!(Instant::now() < give_up, "{} does not serve, but says {seen:?}", NODES[node]);
+            assert!(Instant::now() < give_up, "{} is not serving: {seen:?}", NODES[node]);
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -303,7 +307,7 @@ fn build_stub_base_image() {
     let write = |name: &str, text: &str| {
         let path = folder.path().join(name);
         fs::write(&path, text).expect("a file");
-        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("its owner may");
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("permissions are set");
     };
     write("cargo", include_str!("tools/cargo.sh"));
     write(

@@ -65,7 +65,7 @@ const START_TIMEOUT: Duration = Duration::from_mins(3);
 const SERVE_TIMEOUT: Duration = Duration::from_mins(1);
 
 impl DevCluster {
-    /// Starts a cluster whose nodes run for the first time.
+    /// Bootstraps a new cluster instead of copying a cached one.
     pub async fn bootstrap(plan: &ClusterOptions) -> Self {
         let ports = Ports::reserve();
         Self::bootstrap_on(plan, &ports).await.with_ports(ports)
@@ -133,7 +133,7 @@ impl DevCluster {
             if let Ok(text) = fs::read_to_string(path) {
                 break text;
             }
-            if let Some(status) = self.dev.try_wait().expect("a child can be asked") {
+            if let Some(status) = self.dev.try_wait().expect("the child's status is readable") {
                 panic!("`strongroom dev` ended with {status}");
             }
             assert!(Instant::now() < give_up, "no {} within {START_TIMEOUT:?}", path.display());
@@ -160,11 +160,11 @@ impl DevCluster {
     pub fn client_with(&self, attempt: Duration) -> Client {
         Client::builder(self.nodes.iter().map(|node| node.address.clone()))
             .ca_file(&self.ca)
-            .expect("the CA is a file")
+            .expect("the CA file is readable")
             .token(self.token.clone())
             .attempt_timeout(attempt)
             .build()
-            .expect("the addresses are good")
+            .expect("the addresses are valid")
     }
 
     /// Returns a client that sends only to this node and does not retry.
@@ -184,6 +184,7 @@ impl DevCluster {
         self.client().call::<Policy>(request.expect("JSON")).await.expect("the policy is put");
     }
 
+    /// Returns the indexes of the nodes that have not been stopped.
     pub fn alive(&self) -> Vec<usize> {
         (0..self.nodes.len()).filter(|node| self.nodes[*node].alive).collect()
     }
@@ -193,6 +194,7 @@ impl DevCluster {
         self.leader_among(&self.alive()).await
     }
 
+    /// Waits until one of `nodes` reports itself as leader, and returns its index.
     pub async fn leader_among(&self, nodes: &[usize]) -> usize {
         let client = self.client_with(Duration::from_millis(500));
         let give_up = Instant::now() + SERVE_TIMEOUT;
@@ -208,6 +210,7 @@ impl DevCluster {
         }
     }
 
+    /// Waits until the node serves requests and knows a leader.
     pub async fn await_serving(&self, node: usize) {
         let client = self.direct(node).with_deadline(Duration::from_secs(1));
         let give_up = Instant::now() + SERVE_TIMEOUT;
@@ -217,7 +220,7 @@ impl DevCluster {
                 return;
             }
             let name = &self.nodes[node].name;
-            assert!(Instant::now() < give_up, "{name} does not serve, but says {seen:?}");
+            assert!(Instant::now() < give_up, "{name} is not serving: {seen:?}");
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -239,7 +242,7 @@ impl DevCluster {
         self.client().cluster().await.expect("the cluster answers")
     }
 
-    /// Waits until every running node has applied all that is committed now.
+    /// Waits until every running node has applied the Raft log up to the current commit index.
     pub async fn await_caught_up(&self) {
         let target = self.status().await.commit_index;
         let give_up = Instant::now() + SERVE_TIMEOUT;
@@ -281,6 +284,7 @@ impl DevCluster {
         self.nodes[node].signal(Signal::STOP);
     }
 
+    /// Resumes a paused node with SIGCONT.
     pub fn resume(&self, node: usize) {
         self.nodes[node].signal(Signal::CONT);
     }
@@ -349,7 +353,7 @@ impl DevCluster {
         fs::read_to_string(self.log_since_restart(node)).unwrap_or_default()
     }
 
-    /// Whether the process has this path open, or one below it.
+    /// Whether the node's process has a file open at or below `path`.
     pub fn has_open(&self, node: usize, path: &Path) -> bool {
         let files = format!("/proc/{}/fd", self.nodes[node].process_id);
         let open = fs::read_dir(files).into_iter().flatten().flatten();
@@ -363,18 +367,19 @@ impl DevCluster {
 
     /// The folder with the logs and data of all nodes.
     pub fn folder(&self) -> &Path {
-        self.folder.as_ref().expect("kept until the end").path()
+        self.folder.as_ref().expect("set until drop").path()
     }
 
-    /// Kills the nodes first, because a graceful stop takes seconds and no test looks at its result.
+    /// Stops the cluster. The nodes are killed, because a graceful shutdown takes seconds and no
+    /// test checks its result.
     fn stop(&mut self) {
         for node in &mut self.nodes {
             if let Some(child) = &mut node.child {
                 let _ = child.kill();
                 let _ = child.wait();
             } else if node.alive && node.owns_process_id() {
-                // Process ids are reused, hence the check above that this one still belongs to the
-                // node.
+                // The process id still belongs to this node, so the signal cannot hit an unrelated
+                // process.
                 node.signal(Signal::KILL);
             }
             node.alive = false;

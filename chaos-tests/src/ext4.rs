@@ -60,7 +60,7 @@ impl Ext4 {
         let (here, aside) = (dir.to_path_buf(), folder.path().join("aside"));
         run(Command::new("cp").arg("-a").arg(dir).arg(&aside)).expect("it can be copied");
         for entry in fs::read_dir(dir).expect("it is a directory").flatten() {
-            let (path, kind) = (entry.path(), entry.file_type().expect("it is there"));
+            let (path, kind) = (entry.path(), entry.file_type().expect("the file exists"));
             let removed =
                 if kind.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
             removed.expect("it can be removed");
@@ -96,8 +96,8 @@ impl Ext4 {
         let mut witnesses = Vec::new();
         for disk in disks {
             let path = disk.canary_path();
-            let mut file = fs::File::create(&path).expect("a witness");
-            file.write_all(b"never synced").expect("a witness");
+            let mut file = fs::File::create(&path).expect("the canary file is created");
+            file.write_all("the canary file is written").expect("a witness");
             witnesses.push(path);
         }
         let off = run(Command::new(program).args(disks.iter().map(|disk| &disk.mounted_at)));
@@ -138,7 +138,7 @@ impl Ext4 {
     }
 
     fn mount(&mut self) -> Result<(), ProgramError> {
-        let image = self.folder.as_ref().expect("kept until the end").path().join("image");
+        let image = self.folder.as_ref().expect("set until drop").path().join("image");
         run(Command::new("mount").args(["-o", "loop"]).arg(image).arg(&self.mounted_at))?;
         self.mounted = true;
         Ok(())

@@ -160,6 +160,7 @@ impl History {
         file.flush()
     }
 
+    /// Reads a history written by [`History::save`].
     pub fn load(path: &Path) -> io::Result<Self> {
         BufReader::new(File::open(path)?)
             .lines()

@@ -35,11 +35,11 @@ impl Hosts {
         let path = folder.path().to_path_buf();
         let programs = path.join("programs");
         for name in ["programs", "bin", "desk"] {
-            fs::create_dir(path.join(name)).expect("a folder can be made");
+            fs::create_dir(path.join(name)).expect("the directory is created");
         }
         fs::copy(program, programs.join("strongroom")).expect("the program can be copied");
         std::os::unix::fs::symlink(programs.join("strongroom"), path.join("bin/strongroom"))
-            .expect("a link can be made");
+            .expect("the link is created");
         let head = format!("#!/bin/bash\nhosts={}\n", quoted_path(&path));
         for (folder, name, script) in [
             ("programs", "sudo", SUDO),
@@ -104,7 +104,7 @@ impl Hosts {
     }
 
     fn path(&self) -> &Path {
-        self.folder.as_ref().expect("it is kept to the end").path()
+        self.folder.as_ref().expect("set until drop").path()
     }
 
     /// Runs a shell script as root on the named host.
@@ -142,5 +142,5 @@ impl Drop for Hosts {
 
 fn install(path: &Path, script: &str) {
     fs::write(path, script).expect("written");
-    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("ours");
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("permissions are set");
 }

@@ -45,7 +45,7 @@ pub fn enter(module: &str, test: &str, at: Time) -> bool {
 
 /// Runs a test of this binary as the last arguments of `wrapper`, and panics unless it passes.
 pub(crate) fn run_test_under(mut wrapper: Command, module: &str, test: &str) {
-    // The name of a test does not include the name of its binary.
+    // Strip the crate name from the module path, because test filters do not include it.
     let (_, module) = module.split_once("::").expect("a module of a test binary");
     wrapper.arg(env::current_exe().expect("a test has a path"));
     wrapper.args(["--exact", &format!("{module}::{test}"), "--nocapture", "--include-ignored"]);

@@ -19,7 +19,7 @@ use crate::dev_cluster::{
 const COMMAND_TIMEOUT: Duration = Duration::from_mins(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The files of a node, before its first start.
+/// The configuration, paths and addresses of a node that a test sets up itself.
 #[derive(Clone, Debug)]
 pub struct NodeFiles {
     pub name: String,
@@ -66,7 +66,7 @@ impl NodeFiles {
         name: &str,
         slot: impl FnOnce(&str) -> (String, Option<SoftHsm>),
     ) -> Self {
-        fs::create_dir_all(folder).expect("a folder can be made");
+        fs::create_dir_all(folder).expect("the directory is created");
         let (pin_file, data_dir) = (folder.join("pin"), folder.join("data"));
         let pin = format!("{:016x}", getrandom::u64().expect("randomness"));
         fs::write(&pin_file, &pin).expect("written");
@@ -99,7 +99,7 @@ impl NodeFiles {
         let newcomer = self.start();
         let give_up = Instant::now() + COMMAND_TIMEOUT;
         while newcomer.phase().await != "uninitialised" {
-            assert!(Instant::now() < give_up, "{} does not answer", newcomer.files.name);
+            assert!(Instant::now() < give_up, "{} does not respond", newcomer.files.name);
             sleep(POLL_INTERVAL).await;
         }
         newcomer
@@ -115,7 +115,7 @@ impl JoiningNode {
     }
 
     pub fn signal(&self, signal: Signal) {
-        let child = self.child.as_ref().expect("it runs");
+        let child = self.child.as_ref().expect("the process runs");
         crate::dev_cluster::signal(child.id(), signal);
     }
 
@@ -138,7 +138,7 @@ impl JoiningNode {
     pub fn add_to_cluster(mut self, cluster: &mut DevCluster, id: NodeId) {
         let NodeFiles { name, config, data_dir, hsm, listens, .. } = self.files.clone();
         let [address, peer_address, admin_address] = listens.map(|listen| listen.to_string());
-        let child = self.child.take().expect("it runs");
+        let child = self.child.take().expect("the process runs");
         let pid = child.id();
         let described = NodeDescription {
             id,
@@ -227,7 +227,7 @@ impl SoftHsm {
     /// Simulates replacing a destroyed HSM: the new token has the same label and PIN, but no keys.
     pub fn destroy_and_renew(&self) {
         fs::remove_dir_all(&self.tokens_dir).expect("the token's files are there");
-        fs::create_dir_all(&self.tokens_dir).expect("a folder can be made");
+        fs::create_dir_all(&self.tokens_dir).expect("the directory is created");
         let pin = fs::read_to_string(&self.pin_file).expect("the PIN is in its file");
         initialise_token(&self.softhsm2_conf, &self.token_label, pin.trim());
     }
@@ -251,7 +251,7 @@ fn make_token(folder: &Path, label: &str, pin: &str) -> SoftHsm {
     ];
     let module = MODULES.iter().map(PathBuf::from).find(|module| module.is_file());
     let (tokens_dir, softhsm2_conf) = (folder.join("tokens"), folder.join("softhsm2.conf"));
-    fs::create_dir_all(&tokens_dir).expect("a folder can be made");
+    fs::create_dir_all(&tokens_dir).expect("the directory is created");
     let text = format!(
         "directories.tokendir = {}\nobjectstore.backend = file\nlog.level = ERROR\n",
         tokens_dir.display()

@@ -58,10 +58,11 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
+    /// Starts a simulator that behaves like this Kubernetes version. Needs root.
     pub fn start(version: Version) -> Self {
         let folder = TempDir::with_prefix("strongroom-kube-").expect("a temporary folder");
         let path = folder.path().to_path_buf();
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("ours");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("permissions are set");
         let machine = Machine::start().unwrap_or_else(|why| panic!("{why}"));
         let world = Arc::new(World::new(machine, path));
         kubectl::install(&world.folder);
@@ -86,7 +87,7 @@ impl Kubernetes {
         // The operator's `strongroom` command is the binary of the most recently applied chart.
         let own = self.world.folder.join("bin/strongroom");
         let _ = fs::remove_file(&own);
-        std::os::unix::fs::symlink(&chart.program, own).expect("a link can be made");
+        std::os::unix::fs::symlink(&chart.program, own).expect("the link is created");
         let services = {
             // Hold both locks, so that the pod template and the image's binary change atomically.
             let mut set = lock(&self.set);
@@ -164,7 +165,7 @@ impl Kubernetes {
         }
     }
 
-    /// The address of a Service for callers outside, as `localhost:PORT`.
+    /// Returns the `localhost:PORT` address at which clients outside the cluster reach a Service.
     pub fn external_address(&self, service: &str, port: u16) -> String {
         let set = lock(&self.set);
         let published =
@@ -172,7 +173,7 @@ impl Kubernetes {
         format!("localhost:{}", published.outside[&port].port())
     }
 
-    /// Runs `kubectl exec POD -- WORDS`. Fails if the pod has no container.
+    /// Runs a command in a pod with `kubectl exec`. Fails if the pod's container is not running.
     pub async fn exec(&self, pod: &str, words: &[&str]) -> Output {
         let mut command = tokio::process::Command::new(self.world.folder.join("bin/kubectl"));
         command.args(["-n", NAMESPACE, "exec", pod, "--"]).args(words);

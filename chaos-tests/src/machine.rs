@@ -56,7 +56,7 @@ impl Machine {
             .spawn()
             .map_err(failed())?;
         let mut line = String::new();
-        let output = first.stdout.take().expect("it is piped");
+        let output = first.stdout.take().expect("the stream is piped");
         BufReader::new(output).read_line(&mut line).map_err(failed())?;
         if line != "started\n" {
             let Output { status, stderr, .. } = first.wait_with_output().map_err(failed())?;
@@ -67,7 +67,7 @@ impl Machine {
         let namespace = namespace.map_err(failed())?;
         let (stop, stopped) = oneshot::channel();
         let (sender, receiver) = mpsc::channel();
-        #[expect(clippy::disallowed_methods, reason = "it ends with the machine")]
+        #[expect(clippy::disallowed_methods, reason = "the thread is joined on drop")]
         let thread = std::thread::spawn(move || {
             // A socket belongs to the network namespace of the thread that creates it. Only this
             // thread moves.
@@ -77,7 +77,7 @@ impl Machine {
             let _ = sender.send(moved.map(|()| runtime.handle().clone()));
             let _ = runtime.block_on(stopped);
         });
-        let moved = receiver.recv().expect("the thread answers");
+        let moved = receiver.recv().expect("the thread sends its handle");
         let network = moved.map_err(|error| failed()(error.into()))?;
         let (id, first) = (first.id(), Mutex::new(first));
         Ok(Self { id, first, network, stop: Some(stop), thread: Some(thread) })
@@ -88,7 +88,7 @@ impl Machine {
         &self,
         work: impl Future<Output = T> + Send + 'static,
     ) -> T {
-        self.network.spawn(work).await.expect("what runs in the network does not panic")
+        self.network.spawn(work).await.expect("the task does not panic")
     }
 
     /// Spawns a background task in the machine's network namespace.

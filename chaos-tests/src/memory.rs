@@ -110,7 +110,7 @@ impl ExitTrap {
         let mut command = Command::new(tool);
         command.arg(process_id.to_string()).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut tool = command.spawn().expect("the tool runs");
-        let input = tool.stdin.take().expect("it is piped");
+        let input = tool.stdin.take().expect("the stream is piped");
         let mut watching = Self { tool, input };
         watching.expect_line("watching");
         watching
@@ -123,15 +123,15 @@ impl ExitTrap {
 
     /// Lets the suspended process finish exiting.
     pub fn release(mut self) {
-        self.input.write_all(b"\n").expect("the tool listens");
+        self.input.write_all(b"\n").expect("the helper accepts input");
         self.tool.wait().expect("the tool ends");
     }
 
     fn expect_line(&mut self, word: &str) {
-        let output = self.tool.stdout.as_mut().expect("it is piped");
+        let output = self.tool.stdout.as_mut().expect("the stream is piped");
         let mut line = String::new();
-        BufReader::with_capacity(1, output).read_line(&mut line).expect("the tool speaks");
-        assert_eq!(line.trim(), word, "what the tool said");
+        BufReader::with_capacity(1, output).read_line(&mut line).expect("the helper's output is readable");
+        assert_eq!(line.trim(), word, "unexpected output from the exit trap");
     }
 }
 
@@ -149,7 +149,7 @@ mod tests {
         }
         let absent: Vec<u8> = planted.iter().map(|byte| byte ^ 0x80).collect();
         let nearly = [&planted[..63], &[planted[63] ^ 1]].concat();
-        let hits = search(std::process::id(), &[absent, planted, nearly]).expect("it reads");
+        let hits = search(std::process::id(), &[absent, planted, nearly]).expect("the read succeeds");
         let start = field.as_ptr().expose_provenance() as u64;
         let within = |hit: &&Hit| (start..start + field.len() as u64).contains(&hit.address);
         assert_eq!(hits.iter().filter(within).filter(|hit| hit.pattern == 1).count(), 3);

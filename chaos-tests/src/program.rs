@@ -16,7 +16,7 @@ pub enum ProgramError {
 }
 
 impl ProgramError {
-    /// An `Io` error of this program or file, for `map_err`.
+    /// Returns a `map_err` function that labels an I/O error with a program or file name.
     pub(crate) fn io(what: &str) -> impl FnOnce(io::Error) -> Self {
         move |error| Self::Io { what: what.to_owned(), error }
     }

@@ -42,6 +42,7 @@ pub struct Link {
 }
 
 impl Link {
+    /// Closes existing and new connections.
     pub const CUT: Self = Self { requests: Delivery::Pass, responses: Delivery::Pass, cut: true };
     /// Withholds traffic in both directions without closing the connection.
     pub const BLACK_HOLE: Self =
@@ -50,10 +51,12 @@ impl Link {
     pub const NO_RESPONSES: Self =
         Self { requests: Delivery::Pass, responses: Delivery::Hold, cut: false };
 
+    /// Returns a link that delays requests but not responses.
     pub fn slow(requests: Duration) -> Self {
         Self { requests: Delivery::Delay(requests), ..Self::default() }
     }
 
+    /// Returns a link that delays each direction by half of `round_trip`.
     pub fn with_round_trip(round_trip: Duration) -> Self {
         let way = Delivery::Delay(round_trip / 2);
         Self { requests: way, responses: way, cut: false }
@@ -142,6 +145,7 @@ impl PeerProxy {
         });
     }
 
+    /// Removes all network faults.
     pub fn heal(&self) {
         self.links.send_modify(Links::clear);
     }
@@ -169,7 +173,7 @@ async fn serve(
     links: watch::Receiver<Links>,
     shared: Arc<Shared>,
 ) {
-    let called = listener.local_addr().expect("it is bound");
+    let called = listener.local_addr().expect("the listener is bound");
     // Aborting the listener task drops this set, which closes all its connections.
     let mut connections = JoinSet::new();
     loop {
@@ -300,7 +304,8 @@ async fn connect(caller: TcpStream, target: SocketAddr, mut link: LinkWatcher) {
     }
 }
 
-/// Moves bytes one way. Delayed bytes wait in a queue, so that delay costs no throughput.
+/// Copies one direction of a proxied connection. Delayed bytes are queued, so that added latency
+/// does not reduce throughput.
 async fn pump(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
@@ -391,13 +396,13 @@ mod tests {
 
         wire.set_process(0, std::process::id());
         wire.set(0, 1, Link::slow(SHORT));
-        assert!(ping(&mut stream, LONG).await.expect("an answer") >= SHORT);
+        assert!(ping(&mut stream, LONG).await.expect("a response") >= SHORT);
 
         for silence in [Link::NO_RESPONSES, Link::BLACK_HOLE] {
             wire.set(0, 1, silence);
             assert!(ping(&mut stream, SHORT).await.is_none());
             wire.heal();
-            assert!(read_echo(&mut stream, LONG).await, "what was held arrives");
+            assert!(read_echo(&mut stream, LONG).await, "withheld bytes must arrive");
         }
 
         // A fault on the reverse link does not affect this connection.
@@ -407,7 +412,7 @@ mod tests {
         wire.partition(&[0], Link::CUT);
         assert!(ping(&mut stream, LONG).await.is_none());
         let mut next = TcpStream::connect(address).await.expect("the listener is there");
-        assert!(ping(&mut next, LONG).await.is_none(), "and lets nobody through");
+        assert!(ping(&mut next, LONG).await.is_none(), "a cut link must close new connections");
         wire.heal();
         let mut next = TcpStream::connect(address).await.expect("connected");
         assert!(ping(&mut next, LONG).await.is_some());

@@ -20,15 +20,15 @@ impl Quirks {
     /// Rewrites a node's configuration to load the shim in front of its real PKCS#11 module. Takes
     /// effect on restart.
     pub fn install(config: &Path) -> Self {
-        let folder = config.parent().expect("it is in a folder").to_owned();
+        let folder = config.parent().expect("the path has a parent").to_owned();
         let flags = ["-shared", "-fPIC", "-ldl", "-lpthread", INCLUDED];
         let module = tools::build(SOURCE, "quirks.so", &flags, &folder);
         let text = fs::read_to_string(config).expect("a configuration");
-        let mut table: toml::Table = toml::from_str(&text).expect("good TOML");
+        let mut table: toml::Table = toml::from_str(&text).expect("valid TOML");
         let hsm = table["hsm"].as_table_mut().expect("a section");
         let real = hsm.insert("module".into(), module.to_string_lossy().into_owned().into());
         let environment = hsm["environment"].as_table_mut().expect("a section");
-        environment.insert("QUIRKS_MODULE".into(), real.expect("it names one"));
+        environment.insert("QUIRKS_MODULE".into(), real.expect("a module is configured"));
         for (name, file) in [("QUIRKS", "quirks"), ("QUIRKS_LOG", "quirks.log")] {
             let file = folder.join(file).to_string_lossy().into_owned();
             environment.insert(name.into(), file.into());

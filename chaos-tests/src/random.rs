@@ -38,6 +38,7 @@ impl Random {
         usize::try_from(self.within(0..len as u64)).expect("less than a usize")
     }
 
+    /// Returns `true` with a probability of `chance` percent.
     pub fn percent(&mut self, chance: u64) -> bool {
         self.within(0..100) < chance
     }

@@ -35,6 +35,7 @@ impl<'a> ReceiptChecker<'a> {
         Self { unmatched: open, released: BTreeSet::new(), faults }
     }
 
+    /// Checks one audit entry against the client operation that has its log index.
     pub fn compare(&mut self, entry: &AuditEntry) {
         if entry.effective == "released" && !self.released.insert(entry.operation.clone()) {
             self.faults.push(format!("released twice: {entry:?}"));
@@ -46,6 +47,7 @@ impl<'a> ReceiptChecker<'a> {
         }
     }
 
+    /// Returns all mismatches, including operations for which no audit entry was seen.
     pub fn faults(mut self) -> Vec<String> {
         self.faults.extend(self.unmatched.values().map(|one| format!("not in the log: {one:?}")));
         self.faults

@@ -23,8 +23,8 @@ pub struct RevocationReport {
     /// The number of cryptographic operations started after their key's revocation was
     /// acknowledged.
     pub probes: usize,
-    /// The shortest time between a revocation's acknowledgement and the start of such an operation
-    /// on that key.
+    /// The shortest time between a revocation's acknowledgement and the start of a cryptographic
+    /// operation on the revoked key.
     pub earliest: Option<Nanos>,
     pub stale: Vec<StaleOperation>,
 }

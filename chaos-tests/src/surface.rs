@@ -33,6 +33,7 @@ pub fn parse(text: &str) -> SurfaceList {
     list
 }
 
+/// Formats a list in the text form that [`parse`] reads.
 pub fn print(list: &SurfaceList) -> String {
     let mut text = String::new();
     for (heading, lines) in list {

@@ -24,10 +24,10 @@ pub fn run_with_width(mut command: Command, columns: u16) -> String {
 pub fn run_with_input(mut command: Command, line: &str) -> (ExitStatus, String) {
     let (mut outside, inside) = open_pty(100);
     let end = || inside.try_clone().expect("a file descriptor");
-    let child = command.stdin(end()).stdout(end()).stderr(end()).spawn().expect("it runs");
+    let child = command.stdin(end()).stdout(end()).stderr(end()).spawn().expect("the process runs");
     drop((command, inside));
     // The terminal buffers the input until the command reads it.
-    outside.write_all(format!("{line}\n").as_bytes()).expect("somebody listens");
+    outside.write_all(format!("{line}\n").as_bytes()).expect("the terminal accepts input");
     read_until_exit(outside, child)
 }
 
@@ -35,8 +35,8 @@ pub fn run_with_input(mut command: Command, line: &str) -> (ExitStatus, String) 
 fn open_pty(columns: u16) -> (File, OwnedFd) {
     let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY;
     let outside = openpt(flags).expect("a pseudoterminal");
-    grantpt(&outside).expect("it is ours");
-    unlockpt(&outside).expect("it is ours");
+    grantpt(&outside).expect("this process is the owner");
+    unlockpt(&outside).expect("this process is the owner");
     let inside = ioctl_tiocgptpeer(&outside, flags).expect("it is unlocked");
     let size = Winsize { ws_row: 24, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     tcsetwinsize(&inside, size).expect("it is a terminal");
@@ -48,5 +48,5 @@ fn read_until_exit(mut outside: File, mut child: Child) -> (ExitStatus, String) 
     // On Linux, reading a closed pseudoterminal ends with an error instead of end-of-file.
     let _ = outside.read_to_end(&mut text);
     let status = child.wait().expect("it is a child");
-    (status, String::from_utf8(text).expect("it prints text"))
+    (status, String::from_utf8(text).expect("the output is UTF-8"))
 }

@@ -76,5 +76,5 @@ pub fn address(cluster: &DevCluster) -> String {
 /// Fetches the `OpenAPI` document from the cluster.
 pub async fn document(cluster: &DevCluster) -> Value {
     let request = Request::get("/v1/openapi.json");
-    cluster.client().call::<Value>(request).await.expect("it answers").value
+    cluster.client().call::<Value>(request).await.expect("the node responds").value
 }

@@ -197,7 +197,7 @@ impl Load {
         Self { recorder, acknowledged, stop, callers }
     }
 
-    /// Another caller that records into the same history.
+    /// Returns an extra client that records its operations in this workload's history.
     pub fn caller(&self, cluster: &impl WorkloadTarget, number: u32) -> Caller {
         Caller::new(cluster, number, Arc::clone(&self.recorder), u64::from(number))
     }

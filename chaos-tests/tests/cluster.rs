@@ -2,8 +2,8 @@
 //!
 //! Run them with `cargo xtask test`, which provides the server binary and external tools.
 //!
-//! Test sizes come from environment variables. They are small by default, and `cargo xtask prove`
-//! sets the full sizes from `xtask/proofs.toml`. A failing test prints its seed (set `CHAOS_SEED`
+//! Test sizes come from environment variables. They are small by default, and `cargo xtask measure`
+//! sets the full sizes from `xtask/measurements.toml`. A failing test prints its seed (set `CHAOS_SEED`
 //! to repeat it), saves the operation history in the build directory and keeps the cluster's data
 //! and logs.
 

@@ -21,8 +21,8 @@ pub(crate) fn der(bytes: &[u8]) -> bool {
         asymmetric_algorithms().filter_map(|algorithm| Key::import(algorithm, &material).ok());
     let keys = keys.inspect(|key| {
         key.public().expect("an imported key can be used");
-        let exported = key.export(KeyFormat::Pkcs8).expect("and exported");
-        let again = Key::import(key.algorithm(), &exported).expect("and imported again");
+        let exported = key.export(KeyFormat::Pkcs8).expect("an imported key can be exported");
+        let again = Key::import(key.algorithm(), &exported).expect("an exported key can be imported");
         assert!(again.stored().ct_eq(key.stored()));
     });
     (keys.count() > 0) | Chain::parse_der(bytes).inspect(assert_pem_round_trip).is_ok()
@@ -56,7 +56,7 @@ pub(crate) fn key_file(bytes: &[u8]) -> bool {
 }
 
 fn assert_pem_round_trip(chain: &Chain) {
-    assert_eq!(&Chain::parse_pem(&chain.pem()).expect("it was written here"), chain);
+    assert_eq!(&Chain::parse_pem(&chain.pem()).expect("generated PEM parses"), chain);
 }
 
 /// Parses the input as a `SubjectPublicKeyInfo` and runs every public-key operation on it, because
@@ -92,7 +92,7 @@ pub(crate) fn subject(bytes: &[u8]) -> bool {
     let key = Key::new(Algorithm::Ed25519, secret(&[7; 32]));
     let certificate =
         x509::self_signed(&key, model_types::Purpose::SignVerify, &subject, 0..1, false)
-            .expect("it can be signed");
-    Chain::parse_pem(&certificate).expect("and read");
+            .expect("a parsed subject can be signed");
+    Chain::parse_pem(&certificate).expect("a generated certificate parses");
     true
 }

@@ -7,7 +7,7 @@ use policy::Policy;
 /// without validation.
 pub(crate) fn policy(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
-    let stored = Policy::parse(Scope::Cluster, Name::new("fuzzed").expect("it is a name"), &text);
+    let stored = Policy::parse(Scope::Cluster, Name::new("fuzzed").expect("a valid name"), &text);
     match policy::check(&Scope::Cluster, &text) {
         Ok(()) => {
             assert!(stored.is_readable(), "an accepted policy must be parseable once stored");

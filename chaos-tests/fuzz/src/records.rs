@@ -29,7 +29,7 @@ pub(crate) fn leaf(bytes: &[u8]) -> bool {
     let read = |bytes: &[u8]| {
         let Ok(leaf) = Leaf::parse(bytes) else { return false };
         assert_eq!(LeafHeader::parse(bytes).as_ref(), Ok(&leaf.stamp));
-        serde_json::to_vec(&wire::AuditEntry::of(0, bytes, leaf, false)).expect("it can be shown");
+        serde_json::to_vec(&wire::AuditEntry::of(0, bytes, leaf, false)).expect("a parsed leaf serializes");
         true
     };
     let text = String::from_utf8_lossy(bytes);
@@ -51,7 +51,7 @@ pub(crate) fn leaf(bytes: &[u8]) -> bool {
 pub(crate) fn share(bytes: &[u8]) -> bool {
     let read = |text: &str| {
         let Ok(share) = KitShare::parse(text) else { return false };
-        let again = KitShare::parse(&share.to_text()).expect("it was written here");
+        let again = KitShare::parse(&share.to_text()).expect("a serialized share parses");
         assert_eq!((again.label(), again.index()), (share.label(), share.index()));
         drop(crypto::kit::KitPrivateKey::combine(&[share]));
         true
@@ -62,7 +62,7 @@ pub(crate) fn share(bytes: &[u8]) -> bool {
     let parts = parts.filter_map(|line| line.split_once(':')).flat_map(<[&str; 2]>::from);
     let parts: Vec<_> = parts.map(|part| part.trim().as_bytes()).collect();
     let sum = crypto::digest::sha256_parts(&parts);
-    let sum = u128::from_be_bytes(*sum.first_chunk().expect("sixteen of thirty-two"));
+    let sum = u128::from_be_bytes(*sum.first_chunk().expect("a SHA-256 hash has 32 bytes"));
     let resealed = read(&format!("{fields}checksum: {sum:032x}\n"));
     read(&text) | resealed
 }
@@ -82,7 +82,7 @@ pub(crate) fn statement(bytes: &[u8]) -> bool {
         write: fn(&T) -> String,
     ) -> bool {
         let Ok(read) = parse(&String::from_utf8_lossy(bytes)) else { return false };
-        assert_eq!(parse(&write(&read)).expect("it was written here"), read);
+        assert_eq!(parse(&write(&read)).expect("a serialized statement parses"), read);
         true
     }
     binary_round_trip::<MemberStatement>(bytes)

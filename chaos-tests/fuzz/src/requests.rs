@@ -90,7 +90,7 @@ fn many<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> bool {
 
 /// Asserts that a parsed request body survives a JSON round trip.
 fn assert_round_trip<T: DeserializeOwned + Serialize>(read: &T) {
-    let written = |value: &T| serde_json::to_string(value).expect("it can be written");
-    let again = parse::<T>(written(read).as_bytes()).expect("and read again");
+    let written = |value: &T| serde_json::to_string(value).expect("a parsed body serializes");
+    let again = parse::<T>(written(read).as_bytes()).expect("a serialized body parses");
     assert_eq!(written(&again), written(read));
 }

@@ -64,7 +64,7 @@ pub(crate) fn log_record(bytes: &[u8]) -> bool {
 /// Returns whether the log opens. If it does, every entry that recovery reported must be readable.
 fn opens(slot: &[u8], segment: &[u8]) -> bool {
     let (files, dir) = (FaultFiles::new(), Path::new("/log"));
-    files.create_dir_all(dir).expect("it is in memory");
+    files.create_dir_all(dir).expect("the in-memory directory is created");
     files.put(&dir.join("tail"), slot.repeat(2));
     files.put(&dir.join("segment-0000000001.wal"), segment.to_vec());
     let options = Options {
@@ -73,12 +73,12 @@ fn opens(slot: &[u8], segment: &[u8]) -> bool {
         ..Options::new(LogOwner { cluster: [7; 16], node: 1 })
     };
     let Ok((log, recovered)) = Log::open(dir, options) else { return false };
-    let entries = log.read(..).expect("its entries can be read");
+    let entries = log.read(..).expect("recovered entries are readable");
     assert_eq!(entries.first().map(|entry| entry.index), recovered.first);
     if let Some(last) = entries.last() {
         assert_eq!(Some((last.index, last.term)), recovered.last);
     }
-    log.close().expect("its disk does not fail");
+    log.close().expect("no disk faults are injected");
     true
 }
 

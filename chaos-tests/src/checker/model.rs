@@ -7,7 +7,7 @@ use crate::history::{Action, ObservedResponse, Outcome, Phase};
 pub(super) struct KeyModel {
     phase: Phase,
     latest: u32,
-    /// Sorted, without duplicates.
+    /// The disabled key versions, sorted and without duplicates.
     disabled_versions: Vec<u32>,
 }
 

@@ -19,7 +19,7 @@ pub struct ClusterArchive {
 }
 
 impl ClusterArchive {
-    /// Unpacks the archive into `data` in this folder.
+    /// Unpacks the archive into `<folder>/data` and returns that path.
     pub fn unpack(&self, folder: &Path) -> PathBuf {
         let data = folder.join("data");
         fs::create_dir(&data).expect("an empty folder");
@@ -31,11 +31,12 @@ impl ClusterArchive {
     }
 }
 
-/// Packs the folder `data` of a stopped cluster, which cannot be resumed in place afterwards. The archive's
-/// suffix selects the compression.
+/// Archives a stopped cluster's data directory. This rewrites paths in its files, so the cluster
+/// can no longer be resumed in place. The archive's suffix selects the compression.
 pub fn pack(data: &Path, archive: &Path) {
     replace_in_text_files(data, &data.display().to_string(), ROOT);
-    // Log segments are mostly zeros. As holes they cost nothing to pack and unpack.
+    // Write-ahead log segments are mostly zeros, so make them sparse to speed up packing and
+    // unpacking.
     let mut find = Command::new("find");
     find.arg(data).args(["-name", "*.wal", "-exec", "fallocate", "--dig-holes", "{}", ";"]);
     run(&mut find).unwrap_or_else(|why| panic!("{why}"));

@@ -133,7 +133,7 @@ impl Node {
         }
         let give_up = Instant::now() + EXIT_TIMEOUT;
         while !self.is_gone() {
-            assert!(Instant::now() < give_up, "{} does not end", self.name);
+            assert!(Instant::now() < give_up, "{} did not exit", self.name);
             sleep(POLL_INTERVAL).await;
         }
     }

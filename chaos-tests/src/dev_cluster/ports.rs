@@ -23,9 +23,9 @@ pub(super) struct Ports {
 }
 
 impl Ports {
-    /// Reserves a block of ports. Low ports come first, because cached cluster templates are
-    /// specific to their ports. A process does not reuse a block soon, because a test expects two
-    /// of its clusters to differ.
+    /// Reserves a block of ports. Low ports are tried first, because a cached cluster can be reused
+    /// only on its original ports. Successive calls get different blocks, so that two clusters in
+    /// one test are not copies of each other.
     pub(super) fn reserve() -> Self {
         static NEXT: AtomicU16 = AtomicU16::new(0);
         let (base, reservation) = reserve(CLUSTER_PORTS, CLUSTER_BLOCK, &NEXT);

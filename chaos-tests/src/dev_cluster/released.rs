@@ -23,6 +23,7 @@ pub enum Release {
 impl Release {
     pub const NEWEST: Self = Self::V0_2;
 
+    /// Returns the release's abbreviated Git commit hash.
     pub fn commit(self) -> &'static str {
         match self {
             Self::V0_1 => "cfb7c36",
@@ -30,6 +31,7 @@ impl Release {
         }
     }
 
+    /// Returns the path of the release's binary, which `cargo xtask test` provides.
     pub fn program(self) -> PathBuf {
         tool(&format!("STRONGROOM_RELEASE_{}", self.commit()))
     }
@@ -51,7 +53,8 @@ impl<'a> ReleaseOptions<'a> {
 }
 
 impl DevCluster {
-    /// Starts three nodes of this program instead of the one under test.
+    /// Starts a three-node cluster with the binary given in the options, usually an earlier
+    /// release.
     pub async fn start_release(
         ReleaseOptions { program, hsm, base_port }: &ReleaseOptions<'_>,
     ) -> Self {
@@ -79,12 +82,12 @@ impl DevCluster {
         let hsm = if data.join("n1/tokens").exists() { Hsm::SoftHsm } else { Hsm::Embedded };
         let description = data.join("cluster.json");
         let written = || fs::metadata(&description).and_then(|file| file.modified());
-        let before = written().expect("it marks a whole cluster");
+        let before = written().expect("the archive contains cluster.json");
         let mut cluster = Self::run(program, folder, stored.nodes, stored.base_port, hsm);
         let give_up = Instant::now() + START_TIMEOUT;
         // Wait for `cluster.json` to be rewritten, because the archived copy has stale process ids.
         while written().is_ok_and(|now: SystemTime| now == before) {
-            let ended = cluster.dev.try_wait().expect("a child can be asked");
+            let ended = cluster.dev.try_wait().expect("the child's status is readable");
             assert!(ended.is_none(), "`strongroom dev` ended with {ended:?}");
             assert!(
                 Instant::now() < give_up,
@@ -106,11 +109,11 @@ impl DevCluster {
     /// Starts a node that was kept down when the cluster was resumed from its archive.
     pub async fn bring_back(&mut self, node: usize) {
         let config = &self.nodes[node].config;
-        fs::rename(config.with_extension("aside"), config).expect("it was put aside");
+        fs::rename(config.with_extension("aside"), config).expect("the configuration was moved aside");
         self.restart(node).await;
     }
 
-    /// Sets the program for all further starts of nodes.
+    /// Sets the binary used for later node restarts.
     pub fn set_program(&mut self, program: &Path) {
         program.clone_into(&mut self.binary);
     }

@@ -39,7 +39,7 @@ async fn start_copy(plan: &ClusterOptions, ports: Ports, archive: PathBuf) -> De
         let mut original = DevCluster::bootstrap_on(plan, &ports).await;
         original.await_caught_up().await;
         original.stop_gracefully();
-        fs::create_dir_all(archive.parent().expect("it is in a folder")).expect("a folder");
+        fs::create_dir_all(archive.parent().expect("the path has a parent")).expect("a folder");
         let partial = archive.with_extension("partial");
         pack(&original.data(), &partial);
         fs::rename(partial, &archive).expect("renamed");

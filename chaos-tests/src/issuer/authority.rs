@@ -48,6 +48,7 @@ impl Authority {
         Self { root_pem, issuer: Issuer::new(params, key), intermediates: Vec::new() }
     }
 
+    /// Creates an intermediate CA signed by this CA.
     #[must_use]
     pub fn intermediate(&self, name: &str) -> Self {
         let (params, key) = (authority(name), KeyPair::generate().expect("a key"));

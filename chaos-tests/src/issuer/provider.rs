@@ -34,11 +34,11 @@ pub struct Provider {
 pub enum ProviderFault {
     #[default]
     None,
-    /// Closes the connection without an answer.
+    /// The mock provider closes the connection without responding.
     Dead,
     /// Sends the response headers, then one body byte per second.
     Slow,
-    /// A valid answer, padded to 1 MiB.
+    /// The mock provider pads a valid response with 1 MiB of spaces.
     Huge,
     /// Responds with a 302 redirect to this URL.
     Redirect(String),
@@ -76,7 +76,7 @@ impl Provider {
     async fn listen(authority: Option<&Authority>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let scheme = if authority.is_some() { "https" } else { "http" };
-        let url = format!("{scheme}://{}", listener.local_addr().expect("it is bound"));
+        let url = format!("{scheme}://{}", listener.local_addr().expect("the listener is bound"));
         let state = Arc::new(Mutex::new(State { url: url.clone(), ..State::default() }));
         let server = tokio::spawn(serve(listener, authority.map(acceptor), Arc::clone(&state)));
         Self { url, ca_pem: authority.map(|it| it.root_pem.clone()), state, server }
@@ -91,11 +91,12 @@ impl Provider {
         format!("{}{KEYS}", self.url)
     }
 
-    /// Replaces the key set.
+    /// Replaces the published JWKS with the public keys of `signers`.
     pub fn publish(&self, signers: &[&Signer]) {
         lock(&self.state).keys = signers.iter().map(|signer| signer.jwk()).collect();
     }
 
+    /// Sets the fault to inject into later responses.
     pub fn fail(&self, fault: ProviderFault) {
         lock(&self.state).fault = fault;
     }
@@ -111,6 +112,7 @@ impl Provider {
         lock(&self.state).requests.iter().filter(|asked| asked.path == KEYS).count()
     }
 
+    /// Returns the `TokenReview` requests received so far.
     pub fn reviews(&self) -> Vec<ReceivedRequest> {
         self.requests().into_iter().filter(|asked| asked.path == REVIEWS).collect()
     }
@@ -136,7 +138,7 @@ fn acceptor(authority: &Authority) -> TlsAcceptor {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
-        .expect("the provider has them")
+        .expect("the default TLS versions are supported")
         .with_no_client_auth()
         .with_single_cert(own.chain, own.key)
         .expect("the key is that of the certificate");

@@ -14,7 +14,7 @@ use wire::{IssuerGroups, IssuerKind, IssuerMfa, PutIssuer};
 use super::template::{AUDIENCE, blank, now};
 
 const LIFETIME_SECONDS: u64 = 50 * 60;
-/// Where the modulus is in the `RSAPublicKey` of a key of 2,048 bits.
+/// The byte range of the modulus in a DER-encoded 2048-bit `RSAPublicKey`.
 const MODULUS: std::ops::Range<usize> = 9..9 + 256;
 
 /// A JWT signing key with a unique `kid`. Signers with the same `url` act as keys of the same
@@ -58,12 +58,13 @@ impl Signer {
         PutIssuer { keys: Some(vec![self.jwk()]), ..discovery_issuer(&self.url) }
     }
 
-    /// A valid JWT, different from every other.
+    /// Returns a valid JWT for `subject` with a unique `jti`.
     pub fn jwt(&self, subject: &str) -> String {
         self.jwt_with(subject, &json!({}))
     }
 
-    /// A JWT with these claims added or replaced; `null` removes one.
+    /// Returns a JWT for `subject` with the claims in `changes` added or replaced. A `null` value
+    /// removes a claim.
     pub fn jwt_with(&self, subject: &str, changes: &Value) -> String {
         self.sign(&self.header(), &self.claims(subject, changes))
     }

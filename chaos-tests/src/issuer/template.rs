@@ -9,7 +9,7 @@ use wire::{IssuerKind, PutIssuer};
 /// The default `aud` claim of test JWTs.
 pub const AUDIENCE: &str = "strongroom";
 
-/// An issuer with nothing set but its kind.
+/// Returns an issuer configuration with only `kind` set.
 pub fn blank(kind: IssuerKind) -> PutIssuer {
     serde_json::from_value(serde_json::json!({ "kind": kind })).expect("all else is optional")
 }
@@ -22,7 +22,7 @@ pub fn now() -> u64 {
 /// Returns a credential's SHA-256 hash in hex, as `POST /v1/credentials/refuse` expects it.
 pub fn sha256(credential: impl AsRef<[u8]>) -> String {
     digest(&SHA256, credential.as_ref()).as_ref().iter().fold(String::new(), |mut text, byte| {
-        write!(text, "{byte:02x}").expect("a string grows");
+        write!(text, "{byte:02x}").expect("writing to a string succeeds");
         text
     })
 }

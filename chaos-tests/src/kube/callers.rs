@@ -48,7 +48,7 @@ struct Shared {
     values: Mutex<Vec<EncryptedValue>>,
     done: AtomicUsize,
     retried: AtomicUsize,
-    /// Requests of which both attempts failed: when they began, and the errors.
+    /// The start time and errors of each request that also failed when retried.
     failed: Mutex<Vec<(u64, String)>>,
     /// Failed requests that started before this time are ignored.
     since: AtomicU64,
@@ -70,7 +70,7 @@ impl ServiceEndpoint {
             .token(self.token.clone())
             .attempt_timeout(ATTEMPT_TIMEOUT)
             .build()
-            .expect("the address is good")
+            .expect("the address is valid")
     }
 }
 

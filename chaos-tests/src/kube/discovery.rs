@@ -138,7 +138,7 @@ impl ClusterIpService {
             let inside = async move { TcpListener::bind((address, port)) };
             let inside = world.machine.in_network(inside).await.expect("an address of its own");
             let outside = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
-            let known = outside.local_addr().expect("it is bound");
+            let known = outside.local_addr().expect("the listener is bound");
             for listener in [inside, outside] {
                 world.machine.serve(service::balance(listener, targets.clone()));
             }

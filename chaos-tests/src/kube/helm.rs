@@ -17,6 +17,7 @@ pub struct Chart {
     pub program: PathBuf,
 }
 
+/// The name of the Helm release that tests install.
 pub const RELEASE: &str = "demo";
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -72,7 +73,7 @@ impl SetStatus {
         if self.observed_generation != self.generation {
             return false;
         }
-        // "If the update strategy is not a rolling update, there will be nothing to wait for."
+        // Helm does not wait for a `StatefulSet` that has no rolling update strategy.
         let Some(partition) = self.partition else { return true };
         self.updated >= self.replicas.saturating_sub(partition)
             && self.ready == self.replicas

@@ -25,7 +25,7 @@ pub(super) fn install(folder: &Path) {
     let head = format!("#!/bin/bash\nhere={}\nnamespace={NAMESPACE}\n", quoted_path(folder));
     let path = folder.join("bin/kubectl");
     fs::write(&path, head + SCRIPT).expect("written");
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("ours");
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("permissions are set");
 }
 
 /// Executes the commands queued by the `kubectl` stub and writes a response file for each one that

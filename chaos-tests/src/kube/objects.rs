@@ -62,8 +62,9 @@ pub(super) struct StatefulSet {
 const RESTARTED: &str = "kubectl.kubernetes.io/restartedAt";
 
 impl Objects {
-    /// `helm install` or `helm upgrade`: creates or updates the chart's objects and deletes those
-    /// that the chart no longer has. What a hook creates is not an object of the release.
+    /// Simulates `helm install` or `helm upgrade`: creates or updates the chart's objects and
+    /// deletes those that it no longer has. Objects created by Helm hooks do not belong to the
+    /// release.
     pub(super) fn apply(&mut self, rendered: Vec<Value>) {
         let before = std::mem::take(&mut self.release);
         for mut object in rendered {
@@ -109,7 +110,8 @@ impl Objects {
         self.read();
     }
 
-    /// `kubectl rollout restart`: a changed annotation makes a new revision.
+    /// Simulates `kubectl rollout restart` by changing a pod template annotation, which creates a
+    /// new revision.
     pub(super) fn restart(&mut self, set: &str, when: &str) -> bool {
         let Some(object) = self.all.get_mut(&("StatefulSet".into(), set.to_owned())) else {
             return false;
@@ -163,7 +165,7 @@ impl Objects {
                 | "PrometheusRule"
                 | "Certificate"
                 | "Issuer" => {}
-                kind => panic!("the model has no {kind} {name}"),
+                kind => panic!("{kind} {name} is not simulated"),
             }
         }
     }

@@ -136,7 +136,7 @@ impl Pod {
                 }
             };
             tokio::select! {
-                () = refreshed => unreachable!("they are refreshed to the end"),
+                () = refreshed => unreachable!("the refresh loop never returns"),
                 () = self.run_containers(&world, &folder) => {}
             }
         }
@@ -152,7 +152,7 @@ impl Pod {
     fn folder(&self, world: &World) -> PathBuf {
         let folder = world.folder.join("pods").join(format!("{}.{}", self.name, self.number));
         for name in ["root", "volumes"] {
-            fs::create_dir_all(folder.join(name)).expect("a folder can be made");
+            fs::create_dir_all(folder.join(name)).expect("the directory is created");
         }
         folder
     }
@@ -213,7 +213,7 @@ impl Pod {
         let (grace, deleted) = loop {
             tokio::select! {
                 () = container.wait() => return ExitReason::Itself,
-                () = &mut readiness => unreachable!("readiness is watched to the end"),
+                () = &mut readiness => unreachable!("the readiness loop never returns"),
                 grace = &mut liveness => {
                     world.log_event(&self.name, "liveness probe failed: restarting");
                     break (grace, false);
@@ -233,7 +233,7 @@ impl Pod {
         // While the container shuts down, only the readiness probe keeps running.
         tokio::select! {
             () = self.stop(world, container, grace) => {}
-            () = &mut readiness => unreachable!("readiness is watched to the end"),
+            () = &mut readiness => unreachable!("the readiness loop never returns"),
         }
         if deleted { ExitReason::Deleted } else { ExitReason::Itself }
     }
@@ -258,7 +258,7 @@ impl Pod {
             let said = match hook {
                 Hook::Sleep { seconds } => {
                     let slept = timeout(grace, sleep(Duration::from_secs(*seconds))).await;
-                    slept.map(|()| "it has slept".to_owned())
+                    slept.map(|()| "sleep finished".to_owned())
                 }
                 // Variables are not expanded in the command of a hook.
                 Hook::Exec { command } => {
@@ -273,8 +273,8 @@ impl Pod {
         let left = grace.saturating_sub(began.elapsed()).max(GRACE_MIN);
         let told = Instant::now();
         let said = match timeout(left, container.wait()).await {
-            Ok(()) => "it has ended",
-            Err(_) => "it goes on, and is killed",
+            Ok(()) => "exited",
+            Err(_) => "still running, sending SIGKILL",
         };
         world.log_event(&self.name, &format!("{:.1?} after SIGTERM: {said}", told.elapsed()));
     }
@@ -289,7 +289,7 @@ impl Pod {
     async fn ended(&self) -> Termination {
         let mut end = self.life.end.subscribe();
         let end = end.wait_for(Option::is_some).await.expect("the pod holds the sender");
-        end.expect("it was waited for")
+        end.expect("the value was awaited")
     }
 
     /// Runs the startup and liveness probes until one fails, then returns the grace period for the

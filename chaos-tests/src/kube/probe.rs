@@ -1,4 +1,5 @@
-//! A probe, as the kubelet's prober does it (`pkg/kubelet/prober`, `pkg/probe/http`).
+//! Simulates the kubelet's HTTP health probes (`pkg/kubelet/prober` and `pkg/probe/http` in
+//! Kubernetes).
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;

@@ -34,7 +34,7 @@ impl Targets {
 /// Accepts connections until its runtime ends. Without a target a connection is closed at once; a
 /// real Service would refuse it.
 pub(super) async fn balance(listener: std::net::TcpListener, targets: Targets) {
-    listener.set_nonblocking(true).expect("a socket can be told");
+    listener.set_nonblocking(true).expect("non-blocking mode is set");
     let listener = TcpListener::from_std(listener).expect("a listener");
     let mut random = Random::new(getrandom::u64().expect("randomness"));
     loop {

@@ -52,7 +52,8 @@ pub(super) struct Set {
 }
 
 impl Set {
-    /// A new template makes a new revision. A template that was used before gets its old revision.
+    /// Makes this pod template the newest revision, reusing its revision number if it was applied
+    /// before.
     fn revise(&mut self, template: &Value) {
         let known = self
             .revisions
@@ -120,7 +121,7 @@ impl Set {
                     }
                     Step::Delete { ordinal } => {
                         let mut pods = self.pods.iter().filter(|pod| pod.ordinal == ordinal);
-                        pods.next().expect("it was seen").delete(Termination::Graceful);
+                        pods.next().expect("the pod exists").delete(Termination::Graceful);
                     }
                 }
             }
@@ -146,7 +147,7 @@ impl Set {
         let claims = set.claims.iter().map(|claim| {
             let folder = world.folder.join("claims").join(format!("{claim}-{name}"));
             if self.lost_claims.remove(&folder) {
-                fs::remove_dir_all(&folder).expect("a claim that nobody uses");
+                fs::remove_dir_all(&folder).expect("the unused volume is removable");
             }
             if !folder.exists() {
                 volumes::make_claim(&folder, group);

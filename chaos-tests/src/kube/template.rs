@@ -81,7 +81,7 @@ pub(super) struct Variable {
     pub(super) value_from: Option<ValueFrom>,
 }
 
-#[expect(clippy::enum_variant_names, reason = "the words of Kubernetes")]
+#[expect(clippy::enum_variant_names, reason = "the names match the Kubernetes API")]
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum ValueFrom {

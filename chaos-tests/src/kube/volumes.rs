@@ -38,7 +38,7 @@ impl PodFields {
             "status.podIP" | "status.podIPs" => self.address.clone(),
             "spec.nodeName" => self.node.clone(),
             "status.hostIP" => HOST_ADDRESS.to_string(),
-            other => panic!("the model has no field {other}"),
+            other => panic!("the field {other} is not simulated"),
         }
     }
 }
@@ -48,7 +48,8 @@ pub(super) type Files = BTreeMap<String, (String, u32)>;
 
 const MODE: u32 = 0o644;
 
-/// A missing object or key. The kubelet waits for it before it starts the container.
+/// A volume refers to a missing `ConfigMap`, Secret or key. The kubelet does not start the
+/// container until it exists.
 #[derive(Debug, Error)]
 pub(super) enum MountError {
     #[error("{0} not found")]
@@ -128,10 +129,10 @@ fn add_fields(files: &mut Files, fields: &Fields, pod: &PodFields, mode: u32) {
 pub(super) fn write(folder: &Path, files: &Files, group: Option<u32>, number: usize) {
     let payload = format!("..payload_{number}");
     let made = folder.join(&payload);
-    fs::create_dir_all(&made).expect("a folder can be made");
+    fs::create_dir_all(&made).expect("the directory is created");
     for (path, (text, mode)) in files {
         let file = made.join(path);
-        fs::create_dir_all(file.parent().expect("it is in a folder")).expect("made");
+        fs::create_dir_all(file.parent().expect("the path has a parent")).expect("created");
         fs::write(&file, text).expect("written");
         set_ownership(&file, group, *mode);
     }
@@ -139,7 +140,7 @@ pub(super) fn write(folder: &Path, files: &Files, group: Option<u32>, number: us
     let data = folder.join("..data");
     let before = fs::read_link(&data).ok();
     let link = folder.join("..data_tmp");
-    symlink(&payload, &link).expect("a link can be made");
+    symlink(&payload, &link).expect("the link is created");
     fs::rename(&link, &data).expect("a link can be moved");
 
     let first = |path: &String| path.split('/').next().unwrap_or_default().to_owned();
@@ -147,7 +148,7 @@ pub(super) fn write(folder: &Path, files: &Files, group: Option<u32>, number: us
     for name in &names {
         let link = folder.join(name);
         if fs::symlink_metadata(&link).is_err() {
-            symlink(Path::new("..data").join(name), link).expect("a link can be made");
+            symlink(Path::new("..data").join(name), link).expect("the link is created");
         }
     }
     for entry in fs::read_dir(folder).expect("a folder").flatten() {
@@ -157,7 +158,7 @@ pub(super) fn write(folder: &Path, files: &Files, group: Option<u32>, number: us
         }
     }
     if let Some(before) = before {
-        fs::remove_dir_all(folder.join(before)).expect("what is replaced can be removed");
+        fs::remove_dir_all(folder.join(before)).expect("the old directory is removed");
     }
 }
 
@@ -175,7 +176,7 @@ fn set_ownership(path: &Path, group: Option<u32>, mode: u32) {
 /// Creates a persistent volume that looks like an empty ext4 file system, owned by root and
 /// writable by the pod's `fsGroup`.
 pub(super) fn make_claim(folder: &Path, group: Option<u32>) {
-    fs::create_dir_all(folder.join("lost+found")).expect("a folder can be made");
+    fs::create_dir_all(folder.join("lost+found")).expect("the directory is created");
     for (path, mode) in [(folder.join("lost+found"), 0o700), (folder.to_path_buf(), 0o755)] {
         let mode = if group.is_some() { mode | 0o2070 } else { mode };
         chown(&path, Some(0), group.or(Some(0))).expect("its owner can be set");
@@ -196,9 +197,9 @@ mod tests {
         let read = |name: &str| fs::read_to_string(folder.path().join(name)).ok();
         write(folder.path(), &files(&[("a", "1"), ("b/c", "2")]), None, 0);
         assert_eq!((read("a").as_deref(), read("b/c").as_deref()), (Some("1"), Some("2")));
-        let held = fs::canonicalize(folder.path().join("a")).expect("it is there");
+        let held = fs::canonicalize(folder.path().join("a")).expect("the file exists");
         write(folder.path(), &files(&[("a", "3")]), None, 1);
         assert_eq!((read("a").as_deref(), read("b/c")), (Some("3"), None));
-        assert!(!held.exists(), "the folder of before is gone");
+        assert!(!held.exists(), "the old directory must be removed");
     }
 }

@@ -13,6 +13,7 @@ use super::objects::Objects;
 use super::template::{KeyRef, StringMap};
 use crate::machine::Machine;
 
+/// The Kubernetes namespace in which the chart is installed.
 pub const NAMESPACE: &str = "kms";
 
 #[derive(Debug)]
@@ -27,7 +28,7 @@ impl World {
     /// Creates the files that pods and operators use.
     pub(super) fn new(machine: Machine, folder: PathBuf) -> Self {
         for name in ["bin", "claims", "etc", "exec", "logs", "operator", "pods", "requests"] {
-            fs::create_dir(folder.join(name)).expect("a folder can be made");
+            fs::create_dir(folder.join(name)).expect("the directory is created");
         }
         populate_etc(&folder);
         Self { machine, folder, objects: Mutex::default(), began: Instant::now() }

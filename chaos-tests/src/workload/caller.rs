@@ -86,6 +86,7 @@ impl Caller {
         self.call(node, key, action, request, |key| observed_key(&key)).await
     }
 
+    /// Encrypts `len` random bytes through `node`. On success, also returns the ciphertext.
     pub async fn encrypt(
         &mut self,
         node: usize,
@@ -108,6 +109,7 @@ impl Caller {
         )
     }
 
+    /// Decrypts `value` through `node` and checks the plaintext.
     pub async fn decrypt(&self, node: usize, value: &Value) -> Outcome {
         let item = Decrypt {
             ciphertext: value.ciphertext.clone().into(),
@@ -155,7 +157,7 @@ impl Caller {
 fn post(below_keys: &str, body: &impl Serialize) -> Request {
     Request::new(Method::POST, format!("/v1/keys{below_keys}"), Repeat::Never)
         .json(body)
-        .expect("it is JSON")
+        .expect("the body serializes")
 }
 
 /// Classifies the result of one attempt as a success, a definite failure or unknown.

@@ -37,10 +37,11 @@ pub(crate) fn long_wait(seconds: u64) -> Duration {
 }
 
 pub(crate) fn clients(small: usize) -> u32 {
-    u32::try_from(size("CHAOS_CLIENTS", small)).expect("not that many")
+    u32::try_from(size("CHAOS_CLIENTS", small)).expect("the count fits in u32")
 }
 
-/// Removes the zeros at the end. A log segment has 64 MiB of them, so this compares whole blocks first.
+/// Removes trailing zeros. A preallocated log segment has up to 64 MiB of them, so whole blocks are
+/// compared first.
 pub(crate) fn trim_zeros(bytes: &mut Vec<u8>) {
     const ZEROS: [u8; 4096] = [0; 4096];
     while bytes.ends_with(&ZEROS) {
@@ -49,7 +50,7 @@ pub(crate) fn trim_zeros(bytes: &mut Vec<u8>) {
     while bytes.pop_if(|byte| *byte == 0).is_some() {}
 }
 
-/// Prints a named measurement in the format that `cargo xtask prove` collects.
+/// Prints a named measurement in the format that `cargo xtask measure` collects.
 pub(crate) fn figure(name: &str, value: impl std::fmt::Display) {
     println!("FIGURE {name} = {value}");
 }

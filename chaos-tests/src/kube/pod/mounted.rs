@@ -38,7 +38,7 @@ impl<'a> Volumes<'a> {
         let mut volumes = Self { pod, spec, fields, folder, written: BTreeMap::new(), number: 0 };
         for volume in &spec.volumes {
             let place = volumes.folder.join(&volume.name);
-            fs::create_dir_all(&place).expect("a folder can be made");
+            fs::create_dir_all(&place).expect("the directory is created");
             if let Source::EmptyDir(empty) = &volume.source {
                 let size = if empty.medium == "Memory" { "size=16m," } else { "" };
                 let group = volumes.group().unwrap_or(0);

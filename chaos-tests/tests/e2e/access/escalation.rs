@@ -97,7 +97,7 @@ async fn table(root: &TestCaller) -> Table {
 
 async fn tokens(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
     let operator = root.token(CLUSTER, &["operator"]).await;
-    table.row(Permission::Always, "an operator mints his role", &operator, mint("/v1", "operator"));
+    table.row(Permission::Always, "an operator mints `operator`", &operator, mint("/v1", "operator"));
     for role in ["user", "officer", "auditor", "admin"] {
         table.row(
             Permission::IfOpen,
@@ -112,19 +112,19 @@ async fn tokens(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
         &operator,
         bind("a", "user:corp/bob", "user"),
     );
-    table.row(Permission::Always, "an admin mints his role", ann, mint(&scope_path("a"), "admin"));
+    table.row(Permission::Always, "an admin mints `admin`", ann, mint(&scope_path("a"), "admin"));
     table.row(
         Permission::IfOpen,
-        "he is a user elsewhere only",
+        "a role held only in another namespace",
         ann,
         mint(&scope_path("a"), "user"),
     );
-    table.row(Permission::Never, "he is no admin there", ann, mint(&scope_path("b"), "user"));
+    table.row(Permission::Never, "no admin role in that namespace", ann, mint(&scope_path("b"), "user"));
     let of_default = root.token("default", &["admin", "user"]).await;
-    table.row(Permission::Always, "he holds it in `default`", &of_default, mint("/v1", "user"));
+    table.row(Permission::Always, "a role held in `default`", &of_default, mint("/v1", "user"));
     table.row(
         Permission::Never,
-        "it would be the cluster's admin",
+        "a namespace admin mints a cluster admin",
         &of_default,
         mint("/v1", "admin"),
     );
@@ -188,13 +188,13 @@ async fn self_grants(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
     root.bind("a", &wide.principal, "user").await.ok();
     table.row(
         Permission::IfOpen,
-        "he widens his role",
+        "widening an own role to the cluster",
         &wide,
         bind(CLUSTER, &wide.principal, "user"),
     );
     table.row(
         Permission::Always,
-        "he gives it to another",
+        "granting a cluster role to another user",
         &wide,
         bind(CLUSTER, "user:corp/bob", "user"),
     );
@@ -255,9 +255,9 @@ async fn policies(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
     }
     let export = |subject: &str| put(CLUSTER, &statement("permit", subject, "export_keys", ""));
     let made = root.token("a", &[]).await;
-    table.row(Permission::IfOpen, "all five roles do not export", root, export(&root.principal));
-    table.row(Permission::IfOpen, "nor by a token of their making", root, export(&made.principal));
-    table.row(Permission::Always, "another person may be let", root, export("user:corp/bob"));
+    table.row(Permission::IfOpen, "no built-in role permits export", root, export(&root.principal));
+    table.row(Permission::IfOpen, "export through an own token", root, export(&made.principal));
+    table.row(Permission::Always, "export for another user", root, export("user:corp/bob"));
 }
 
 /// Adds cases for a caller who may manage access through a policy but has no role. Only admins and

@@ -173,7 +173,7 @@ impl Fixture {
         assert_eq!(
             denied.assert_code("forbidden").normalized(),
             unpermitted.normalized(),
-            "a forbid shows"
+            "the response reveals a forbid policy"
         );
         let mut leaf = root.audit_record(&denied).await;
         leaf.policies.sort();

@@ -25,7 +25,7 @@ async fn every_operation_answers_every_caller_as_the_matrix_says() {
     let served: BTreeSet<_> = operations.iter().map(Operation::line).collect();
     let listed: BTreeSet<_> = lines.iter().map(|line| line.operation).collect();
     let apart: Vec<_> = served.symmetric_difference(&listed).collect();
-    assert!(apart.is_empty(), "served without a line, or a line of nothing served: {apart:?}");
+    assert!(apart.is_empty(), "operations in only one of the API and matrix.txt: {apart:?}");
 
     let (world, mut tally) = (MatrixFixture::make(&cluster).await, Tally::default());
     let mut documented = BTreeSet::new();
@@ -170,7 +170,7 @@ impl Row<'_> {
             }
         }
         if unknown.len() > 1 {
-            tally.faults.push(format!("{}: 401 tells why: {unknown:#?}", self.operation.id));
+            tally.faults.push(format!("{}: the 401 reveals its cause: {unknown:#?}", self.operation.id));
         }
     }
 
@@ -276,7 +276,7 @@ impl Row<'_> {
                 },
                 Some(Value::String(text)) => text.clone(),
                 Some(number) => number.to_string(),
-                None => panic!("{}: there is no thing `{thing}`", self.operation.id),
+                None => panic!("{}: the fixture has no resource `{thing}`", self.operation.id),
             };
             path = path.replace(&format!("{{{name}}}"), &value);
         }

@@ -98,7 +98,7 @@ async fn nothing_crosses_namespaces(
     let own = tenant.encrypt(name, "k").await;
     let mut followed = String::new();
     while !followed.ends_with('\n') || !followed.contains(own.header("x-request-id")) {
-        followed += std::str::from_utf8(&tail.next().await.unwrap().expect("it goes on")).unwrap();
+        followed += std::str::from_utf8(&tail.next().await.unwrap().expect("the stream continues")).unwrap();
     }
     for line in followed.lines().filter(|line| !line.is_empty()) {
         assert_eq!(serde_json::from_str::<Value>(line).unwrap()["namespace"], name, "{line}");
@@ -243,7 +243,7 @@ async fn rates_hold(root: &TestCaller) {
     for token in leaving {
         root.call(&format!("DELETE /v1/namespaces/slow/tokens/{}", token.id())).await.ok();
     }
-    eventually("there is room again", async || root.encrypt("slow", "k").await.code() == "ok")
+    eventually("the rate limit resets", async || root.encrypt("slow", "k").await.code() == "ok")
         .await;
 }
 

@@ -37,7 +37,7 @@ struct Balancer {
 impl Balancer {
     async fn start(own: Ipv4Addr, node: SocketAddr, first: &'static [u8]) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a port");
-        let (address, mut task) = (listener.local_addr().expect("it is bound"), JoinSet::new());
+        let (address, mut task) = (listener.local_addr().expect("the listener is bound"), JoinSet::new());
         task.spawn(async move {
             let mut relays = JoinSet::<io::Result<_>>::new();
             while let Ok((mut near, _)) = listener.accept().await {
@@ -102,7 +102,7 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
 
     let everybody = policy("forbid(principal, action, resource);");
     client.put_policy(&Place::Cluster, "oops", &everybody).await.expect("a policy");
-    let locked = client.delete_policy(&Place::Cluster, "oops").await.expect_err("it binds all");
+    let locked = client.delete_policy(&Place::Cluster, "oops").await.expect_err("the forbid applies");
     assert_eq!(locked.code(), Some(Code::Forbidden));
     let follower = &cluster.nodes[(cluster.leader().await + 1) % 3];
     let mut recover = Command::new(binary());
@@ -111,10 +111,10 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
     let rescuer = client.with_token(&token).expect("a token");
     let refused = rescuer.key("card").await.expect_err("only access is exempt from the forbid");
     assert_eq!(refused.code(), Some(Code::Forbidden));
-    rescuer.delete_policy(&Place::Cluster, "oops").await.expect("no forbid binds it here");
-    client.key("card").await.expect("the others are back in");
-    let caller = rescuer.whoami().await.expect("it is known");
-    let left = caller.expires_at.expect("it ends").0 - wire::Time::now().0;
+    rescuer.delete_policy(&Place::Cluster, "oops").await.expect("recovery is exempt");
+    client.key("card").await.expect("access is restored");
+    let caller = rescuer.whoami().await.expect("the token is valid");
+    let left = caller.expires_at.expect("the token expires").0 - wire::Time::now().0;
     assert!(caller.bindings.len() == 5 && (500_000..=601_000).contains(&left), "{caller:?}");
 }
 
@@ -134,7 +134,7 @@ async fn recorded_source(auditor: &Client, request_id: &str) -> String {
 async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
     let folder = tempfile::tempdir().expect("a folder");
     let home = NodeFiles::create(folder.path(), "n1", Hsm::Embedded);
-    let config = fs::read_to_string(&home.config).expect("it was made");
+    let config = fs::read_to_string(&home.config).expect("the file exists");
     let relaying = format!("{TRUSTING}proxy_protocol = true\n");
     fs::write(&home.config, config.replace("[api]\n", &relaying)).expect("written");
     let server = home.clone().serve().await;
@@ -169,7 +169,7 @@ async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
     assert_fails(&typed(&format!("{here} --change odd.json")).await, "signatures");
     sign(file, "b").await;
     let token = stdout_text(&typed(&format!("{here} {file}")).await);
-    client.with_token(&token).expect("a token").whoami().await.expect("it is known");
+    client.with_token(&token).expect("a token").whoami().await.expect("the token is valid");
     assert_fails(&typed(&format!("{here} {file}")).await, "begin with a new file");
     let again = replay_recovery(&home, &folder.path().join("recovery.json")).await;
     assert!(again.contains("another change"), "the cluster takes a statement twice: {again}");
@@ -215,11 +215,11 @@ async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
     let client = connect(&home, &restored).await;
     for (own, name, old) in [(0, "red", KeyState::Disabled), (1, "blue", KeyState::Enabled)] {
         let tenant = client.in_namespace(name);
-        let opened = tenant.decrypt("card", &sealed[own]).await.expect("it opens");
+        let opened = tenant.decrypt("card", &sealed[own]).await.expect("decryption succeeds");
         opened.plaintext.expose(|opened| assert_eq!(opened, name.as_bytes()));
         let crossed = tenant.decrypt("card", &sealed[1 - own]).await.expect_err("another key's");
         assert_eq!(crossed.code(), Some(Code::CryptographicFailure));
-        assert_eq!(tenant.key("old").await.expect("it is there").state, old, "{name}");
+        assert_eq!(tenant.key("old").await.expect("the key exists").state, old, "{name}");
     }
     client.in_namespace("red").policy(&Place::Namespace, "kept").await.expect("policies are kept");
     assert_eq!(client.settings().await.expect("settings").minting, Some(Minting::Within));
@@ -230,7 +230,7 @@ async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
 /// Posts a signed recovery request directly to the admin socket, skipping the CLI's own checks, and
 /// returns the response.
 async fn replay_recovery(home: &NodeFiles, file: &Path) -> String {
-    let signed: Value = serde_json::from_slice(&fs::read(file).expect("it stays")).expect("JSON");
+    let signed: Value = serde_json::from_slice(&fs::read(file).expect("the file exists")).expect("JSON");
     let each: Vec<wire::Bytes64> =
         serde_json::from_value(signed["signatures"].clone()).expect("base64");
     let signatures = wire::Bytes64(each.into_iter().flat_map(|one| one.0).collect());

@@ -143,10 +143,10 @@ async fn request_context(scene @ Fixture { cluster, root, signer, ann }: &Fixtur
         let answer = ann.encrypt("default", "k").await;
         if answer.code() != "ok" {
             answer.assert_code("forbidden");
-            assert!(now_ms() >= end.0, "it ended early");
+            assert!(now_ms() >= end.0, "the policy expired early");
             break;
         }
-        assert!(asked < end.0 + 1000, "it outlasts its end");
+        assert!(asked < end.0 + 1000, "the policy outlived its expiry");
         tokio::time::sleep(std::time::Duration::from_millis(100)).await;
     }
 }

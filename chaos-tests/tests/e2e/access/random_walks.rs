@@ -68,7 +68,7 @@ async fn random_walks_find_an_escalation_under_open_minting() {
     let mut fixture = WalkFixture::make(Minting::Open, Random::seed()).await;
     fixture.cluster.permit_export(&fixture.cluster.token).await;
     let all: BTreeSet<_> = (0..probes().len()).collect();
-    assert_eq!(rights(&fixture.root, &all).await, Some(all), "a probe can not succeed");
+    assert_eq!(rights(&fixture.root, &all).await, Some(all), "every probe must be able to succeed");
     while fixture.walk().await.is_none() {
         assert!(fixture.walks < SPARE_WALKS, "the random walks failed to find a known escalation");
     }
@@ -168,7 +168,7 @@ impl WalkFixture {
         self.walks += 1;
         let (mut walk, probes) = (self.begin().await, probes());
         let all = (0..probes.len()).collect();
-        let first = rights(&walk.credentials[0], &all).await.expect("it is new");
+        let first = rights(&walk.credentials[0], &all).await.expect("the credential is valid");
         let lacked = &all - &first;
         for number in 0..size("CHAOS_STEPS", 40) {
             let step = *self.any(&STEPS);

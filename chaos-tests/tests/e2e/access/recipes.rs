@@ -71,7 +71,7 @@ fn blocks<'a>(text: &'a str, language: &str) -> Vec<&'a str> {
 fn assert_contains_all(said: &str, expected: &[&str]) {
     let said = said.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
     for expected in expected {
-        assert!(said.contains(expected), "nothing shows {expected:?}:\n{said}");
+        assert!(said.contains(expected), "the output lacks {expected:?}:\n{said}");
     }
 }
 

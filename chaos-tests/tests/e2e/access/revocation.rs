@@ -1,5 +1,6 @@
-//! Access is taken away in every way there is, while its holder encrypts on all nodes. Nothing that he asks for after
-//! the acknowledgement succeeds, and no `released` leaf of his stands behind the revocation's.
+//! Revokes access in every supported way while the caller encrypts through all nodes. No request
+//! sent after the revocation is acknowledged may succeed, and the audit log may show no successful
+//! operation by that caller after the revocation's record.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -56,9 +57,10 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
             Round::prepare(&cluster, number).await;
         let way = WAYS[number % WAYS.len()];
         let callers = Callers::start(&holder, &namespace);
-        callers.until("all are served", |calls| calls.iter().any(|it| it.word == "ok")).await;
+        callers.until("every client succeeds", |calls| calls.iter().any(|it| it.word == "ok")).await;
 
-        // A leader that wakes up believes that it still leads, and has requests in its sockets.
+        // In some rounds, pause the leader during the revocation. When resumed, it still believes
+        // that it leads and has requests queued in its sockets.
         let leader = cluster.leader().await;
         let is_paused = number % 12 == 1;
         let mut node = (leader + number) % 3;
@@ -77,9 +79,10 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
             pauses += 1;
         }
         let is_late = |call: &&Call| call.invoked > acknowledged;
-        callers.until("all ask again", |calls| calls.iter().filter(is_late).count() >= 2).await;
+        callers.until("every client sends more requests", |calls| calls.iter().filter(is_late).count() >= 2).await;
         for call in callers.stop().await.iter().filter(is_late) {
-            // An address whose credentials fail again and again is told to wait.
+            // Repeated authentication failures from one address are throttled, so accept
+            // `rate_limited` too.
             let is_limited = refusal == "unauthenticated" && call.word == "rate_limited";
             assert!(call.word == refusal || is_limited, "round {number}, {way:?}: {}", call.word);
             after += 1;
@@ -97,16 +100,17 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
         }
     })
     .await;
-    assert_eq!(released.len(), rounds, "the log has uses of every holder");
+    assert_eq!(released.len(), rounds, "the audit log must show a success for every caller");
     figure("revocations of access", rounds);
     figure("of them with the leader paused", pauses);
     figure("uses released before their revocation", released.values().sum::<usize>());
     figure("uses invoked after the acknowledgement, all refused", after);
     figure("uses that a revocation overtook", superseded);
-    assert!(superseded > 0, "no use raced a revocation, so nothing is shown");
+    assert!(superseded > 0, "no operation raced a revocation, so the test proved nothing");
 }
 
-/// A principal and a namespace of its own, so that nothing has to lift a revocation.
+/// One revocation test case. Each has its own principal and namespace, so that no revocation has to
+/// be undone.
 struct Round {
     holder: TestCaller,
     namespace: String,
@@ -115,7 +119,9 @@ struct Round {
 }
 
 impl Round {
-    /// In every other pass through the ways, the holder has exchanged his credential for a session.
+    /// Grants access to a new caller and builds the request that revokes it. In every second pass
+    /// through the kinds of revocation, the caller uses a login session instead of the original
+    /// credential.
     async fn prepare(cluster: &DevCluster, number: usize) -> Self {
         let (way, pass) = (WAYS[number % WAYS.len()], number / WAYS.len());
         let (root, name) = (TestCaller::root(cluster), format!("r{number}"));
@@ -130,7 +136,8 @@ impl Round {
         let (mut holder, login) = if matches!(way, Way::CertificateRefused | Way::AuthorityReplaced)
         {
             root.put_issuer("pki", &authority.issuer(SubjectSource::Uri)).await.ok();
-            // A node asks for certificates once it knows of an issuer.
+            // Wait for all nodes, because a node requests client certificates only once it knows a
+            // certificate issuer.
             cluster.await_caught_up().await;
             let key = certificate.key_pem.clone().into_bytes().into();
             let builder =
@@ -206,7 +213,7 @@ struct Call {
     word: String,
 }
 
-/// They encrypt, each at one node. Of each, the calls that have ended.
+/// Background clients that each encrypt through one node and record their completed calls.
 struct Callers {
     calls: Arc<Mutex<Option<Vec<Vec<Call>>>>>,
     tasks: JoinSet<Call>,

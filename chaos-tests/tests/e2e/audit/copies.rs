@@ -80,7 +80,7 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
         metric(&cluster, 1, "strongroom_snapshot_installs_total").await > Some(0),
         "the new node must catch up from a snapshot"
     );
-    until_status(&cluster, "it is shown", Duration::from_secs(20), |it| it.audit_copies == Some(2))
+    until_status(&cluster, "the status shows two copies", Duration::from_secs(20), |it| it.audit_copies == Some(2))
         .await;
     run_cli(&cluster, "audit export --tiles all", 0);
     let began = Instant::now();
@@ -108,7 +108,7 @@ impl Service for TamperingMember {
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         Box::pin(async move {
             if lane != Channel::Forward || !request.starts_with(&[5, 1, 1]) {
-                return Err(PeerRejection::Unavailable("it only lies".into()));
+                return Err(PeerRejection::Unavailable("not implemented".into()));
             }
             let mut told: LeavesResponse =
                 postcard::from_bytes(&self.member.send(2, lane, request.into()).await.unwrap())
@@ -130,7 +130,7 @@ impl Service for TamperingMember {
         _: Bytes,
         _: UploadBody,
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
-        Box::pin(async { Err(PeerRejection::Unavailable("it only lies".into())) })
+        Box::pin(async { Err(PeerRejection::Unavailable("not implemented".into())) })
     }
 }
 
@@ -200,7 +200,7 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     let archive = |first: u64, ending: &str| archives.join(format!("audit-{first:020}.{ending}"));
     eventually("the newest segment", async || archive(512, "part.age").exists()).await;
     encrypt_times(&cluster, 256).await;
-    eventually("it is complete", async || {
+    eventually("the segment is archived", async || {
         archive(512, "age").exists() && !archive(512, "part.age").exists()
     })
     .await;

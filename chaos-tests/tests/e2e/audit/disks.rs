@@ -49,7 +49,7 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
     encrypt_times(&cluster, 1_000).await;
     disk.limit_free_space(Some(300));
     is("failing").await;
-    eventually("uses are refused", is_refused).await;
+    eventually("encrypts are rejected", is_refused).await;
     run_cli(&cluster, "key disable other", 0);
 
     // Now fill the disk suddenly, with more audit records in flight than a node buffers in memory.
@@ -65,7 +65,7 @@ async fn a_full_audit_disk_stops_crypto_but_not_revocations_or_nodes() {
         }
     });
     served.await;
-    eventually("uses are refused", is_refused).await;
+    eventually("encrypts are rejected", is_refused).await;
     run_cli(&cluster, "key show k", 0);
 
     disk.limit_free_space(None);

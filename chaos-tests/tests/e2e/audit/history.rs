@@ -82,7 +82,7 @@ impl EncryptLoad {
 
     async fn await_progress(&self) {
         let wanted = self.seen().acknowledged.len() + 30;
-        until("uses are served", Duration::from_mins(1), || {
+        until("encrypts succeed", Duration::from_mins(1), || {
             self.seen().acknowledged.len() >= wanted
         })
         .await;
@@ -103,7 +103,7 @@ impl EncryptLoad {
         each_entry(&cluster.client(), |entry| {
             if entry.action == "encrypt" && !entry.details.contains_key("count") {
                 let id: u64 = entry.request_id.parse().unwrap();
-                assert!(id < seen.attempted, "nobody attempted {entry:?}");
+                assert!(id < seen.attempted, "no client sent {entry:?}");
                 assert!(
                     entry.effective != "released" || released.insert(id, entry.leaf).is_none(),
                     "twice: {entry:?}"
@@ -199,7 +199,7 @@ async fn no_successful_operation_is_logged_after_a_revocation() {
         if let Some(leader) = paused {
             cluster.resume(leader);
         }
-        until("uses are refused", Duration::from_mins(1), || callers.seen().refused.0 >= after)
+        until("encrypts are rejected", Duration::from_mins(1), || callers.seen().refused.0 >= after)
             .await;
         late.extend(
             callers
@@ -219,7 +219,7 @@ async fn no_successful_operation_is_logged_after_a_revocation() {
             None => revoked.insert(format!("token:{id}"), leaf),
         };
     }
-    assert_eq!(late, BTreeSet::new(), "invoked after the acknowledgement, and served");
+    assert_eq!(late, BTreeSet::new(), "requests succeeded after the revocation");
     let mut superseded = 0;
     let inspect = |entry: &AuditEntry| {
         let is_behind =

@@ -255,7 +255,7 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
         cluster.reconfigure(node, |config| config.replace("2GiB", "64KiB")).await;
     }
     let is_gone = |node: &Node| !node.data_dir.join("replica/audit").join(FIRST_FILE).exists();
-    eventually("it is pruned", async || {
+    eventually("the first segment is pruned", async || {
         client.audit().await.unwrap().minimum == segment && cluster.nodes.iter().all(is_gone)
     })
     .await;
@@ -290,7 +290,7 @@ async fn unrepairable_damage_hides_no_other_leaf() {
     };
     // Taking a snapshot flushes the audit log to disk.
     client.snapshot().await.unwrap();
-    eventually("its file", async || file("leaves").exists()).await;
+    eventually("the segment file exists", async || file("leaves").exists()).await;
     let mut segment = fs::read(file("leaves")).unwrap();
     for leaf in [300, 400] {
         let bytes = client.audit_entry(leaf).await.unwrap().bytes.0;

@@ -40,7 +40,7 @@ impl Receivers {
         command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tlog/receivers.py"));
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let said = BufReader::new(child.stdout.take().unwrap()).lines().next_line().await;
-        (serde_json::from_str(&said.unwrap().expect("they start")).unwrap(), child)
+        (serde_json::from_str(&said.unwrap().expect("the receivers start")).unwrap(), child)
     }
 }
 

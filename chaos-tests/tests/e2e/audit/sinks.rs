@@ -87,7 +87,7 @@ async fn every_kind_of_sink_gets_every_leaf() {
     }
     figure("leaves that each of five sinks got, of as many", last + 1);
     for node in &cluster.nodes {
-        eventually("its own file", async || {
+        eventually("each node writes its own file", async || {
             leaves(&node.data_dir.join("audit-files/own")) == [rotated].into()
         })
         .await;
@@ -110,11 +110,11 @@ async fn every_kind_of_sink_gets_every_leaf() {
     eventually("a new file", async || leaves(&got("file")).contains(&next)).await;
     assert!(!leaves(&got("file")).contains(&0));
     run_cli(&cluster, "audit sinks update file --position 0", 0);
-    eventually("it is written again", async || leaves(&got("file")).contains(&0)).await;
+    eventually("the sink is replayed", async || leaves(&got("file")).contains(&0)).await;
 
     assert!(!run_cli(&cluster, "audit sinks list -o json", 0).contains(SECRET));
     let found = Command::new("grep").args(["-rlF", SECRET]).arg(cluster.data()).output().unwrap();
-    assert_eq!(String::from_utf8_lossy(&found.stdout), "", "the secret is written down");
+    assert_eq!(String::from_utf8_lossy(&found.stdout), "", "the secret is stored in plaintext");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -180,7 +180,7 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
     refused(Method::PATCH, "witnesses", of_a_log, "of a cosigner").await;
 
     cluster.reconfigure(0, |it| it.replace("hosts = [", "hosts = [] #")).await;
-    eventually("it is cut off", async || {
+    eventually("the sink is blocked", async || {
         run_cli(&cluster, "audit sinks show o", 0).contains("does not list")
     })
     .await;
@@ -193,7 +193,7 @@ async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
     // Make node 0 take a snapshot, which flushes its audit log to disk.
     cluster.make_leader(0).await;
     cluster.client().snapshot().await.unwrap();
-    eventually("it drops its copies", async || {
+    eventually("the node drops its segments", async || {
         cluster.direct(0).audit_tile("entries/000").await.is_err()
             && cluster.client().audit().await.unwrap().copies == 2
     })
@@ -215,7 +215,8 @@ async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
     }
 }
 
-/// Only the proxy can resolve `behind.invalid`, which it maps to loopback.
+/// The test addresses the receivers as `behind.invalid`, which only the mock proxy resolves, so any
+/// delivery must have gone through the proxy.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
     let mut cluster =
@@ -252,7 +253,8 @@ async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
     change(&client, Method::PATCH, "/v1/audit/witnesses", json!({"witnesses": [witness]})).await;
     eventually("it cosigns", async || client.witnesses().await.unwrap().witnesses[0].size > 0)
         .await;
-    // The receiver does not implement GET, so this status shows that the request reached it.
+    // The mock receiver answers GET with 501, which shows that the issuer discovery request reached
+    // it.
     let put = run_cli(
         &cluster,
         &format!("issuer put corp --url https://{https} --ca-file receivers.pem --audience a"),

@@ -65,7 +65,7 @@ async fn a_witness_and_a_sink_resume_after_their_backlog_is_pruned() {
     let is_gone = |node: usize| {
         !cluster.nodes[node].data_dir.join("replica/audit/0000000000000100.leaves").exists()
     };
-    eventually("the disk waits for nobody", async || {
+    eventually("the size limit forces pruning", async || {
         client.audit().await.unwrap().minimum >= 768 && (0..3).all(is_gone)
     })
     .await;
@@ -83,7 +83,7 @@ async fn a_witness_and_a_sink_resume_after_their_backlog_is_pruned() {
     eventually("both cosign again", async || have_cosigned(last).await).await;
     run_cli(&cluster, export, 0);
     run_cli(&cluster, &verify, 0);
-    eventually("the sink goes on", async || leaves(&got).contains(&last)).await;
+    eventually("the sink resumes", async || leaves(&got).contains(&last)).await;
     let records = records(&got);
     assert!(records[0]["action"] == "gap" && records[0]["from"] == 7, "{}", records[0]);
     assert_eq!(records[0]["to"].as_u64(), leaves(&got).first().copied());
@@ -104,7 +104,7 @@ async fn early_pruning_needs_operator_and_member_signatures() {
     let first = cluster.nodes[cluster.leader().await]
         .data_dir
         .join("replica/audit/0000000000000000.leaves");
-    eventually("it is written", async || first.exists()).await;
+    eventually("the first segment is written", async || first.exists()).await;
 
     assert!(
         run_cli(&cluster, "audit prune --before 600 --yes", 2)
@@ -132,5 +132,5 @@ async fn early_pruning_needs_operator_and_member_signatures() {
     assert!(
         run_cli(&cluster, "audit verify rest --checkpoint earlier", 0).contains("leaves 512 to")
     );
-    eventually("its files go", async || !first.exists()).await;
+    eventually("the pruned files are deleted", async || !first.exists()).await;
 }

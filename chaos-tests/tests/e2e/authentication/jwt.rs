@@ -144,7 +144,7 @@ fn wrong_signatures(key: &Signer, attacker: &Signer) -> Cases {
 fn forbidden_headers(key: &Signer, attacker: &Signer, elsewhere: &Provider) -> Cases {
     let claims = key.claims("alice", &json!({}));
     let mut cases = Cases::new();
-    for (whose, signer) in [("a stranger's", attacker), ("the issuer's", key)] {
+    for (whose, signer) in [("an attacker's", attacker), ("the issuer's", key)] {
         for (name, value) in [
             ("jku", json!(elsewhere.jwks_url())),
             ("x5u", json!(elsewhere.jwks_url())),

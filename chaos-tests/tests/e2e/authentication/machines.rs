@@ -99,7 +99,7 @@ async fn a_secret_expires(realm: &AuthFixture) {
     let session = realm.login(TestCredential::Nothing, &login).await;
     let client = realm.client(0, TestCredential::Nothing).await;
     while client.send(log_in(&login)).await.unwrap().status == 200 {
-        assert!(began.elapsed() < Duration::from_secs(20), "it does not expire");
+        assert!(began.elapsed() < Duration::from_secs(20), "the secret did not expire");
         sleep(Duration::from_millis(100)).await;
     }
     assert!(began.elapsed() >= Duration::from_secs(2), "after {:?}", began.elapsed());

@@ -112,7 +112,7 @@ async fn by_review_at_the_issuer(realm: &AuthFixture, server: &Provider, key: &S
         metric(&realm.cluster, leader, "strongroom_issuer_review_failures_total").await,
         Some(25)
     );
-    assert!(realm.encrypts(&session).await, "no review is on the path of a use");
+    assert!(realm.encrypts(&session).await, "a session must not need a TokenReview");
     server.fail(ProviderFault::None);
     realm.login(TestCredential::Nothing, &login(&token)).await;
     assert_eq!(warnings().await, "");

@@ -31,7 +31,7 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
     figure("from nothing to three voters", format!("{:.1} s", founded.as_secs_f64()));
     assert!(founded < BOOTSTRAP_TIMEOUT, "bootstrap took {founded:?}");
     let cluster = Containers::new(&checkout, "docker");
-    let status = cluster.client().cluster().await.expect("it answers");
+    let status = cluster.client().cluster().await.expect("the node responds");
     let zones = status.nodes.iter().filter_map(|node| node.zone.as_deref());
     assert_eq!(zones.collect::<BTreeSet<_>>().len(), 3);
     assert_eq!((status.survives.nodes, status.survives.zones), (1, 1));
@@ -59,7 +59,7 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
     for _ in 0..rounds {
         for fault in [Fault::Kill, Fault::Disconnect] {
             due += amount.values / (2 * rounds + 1);
-            until("values are made", Duration::from_mins(2), || ledger.size().1 >= due).await;
+            until("encrypts succeed", Duration::from_mins(2), || ledger.size().1 >= due).await;
             let node = match fault {
                 Fault::Kill => cluster.leader().await,
                 Fault::Disconnect => (cluster.leader().await + 1) % 3,
@@ -69,7 +69,7 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
                 Fault::Disconnect => cluster.disconnect(node),
             }
             let meanwhile = (ledger.size().1 + 50).min(amount.values);
-            until("values are made by two", Duration::from_mins(2), || {
+            until("two nodes keep serving", Duration::from_mins(2), || {
                 ledger.size().1 >= meanwhile
             })
             .await;
@@ -80,19 +80,19 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
             cluster.await_serving(node).await;
         }
     }
-    until("all are made", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
+    until("the workload completes", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
     load.stop().await;
     let missing = count_lost(&cluster, &load, 0).await;
     figure("nodes killed and nodes disconnected", rounds);
     figure("values acknowledged", ledger.size().1);
     figure("acknowledged and lost", missing);
     check_history("containers", seed, &load.recorder.history());
-    assert_eq!(missing, 0, "acknowledged keys and values must be good through every node");
+    assert_eq!(missing, 0, "acknowledged keys and values must be usable through every node");
 
     run(&mut checkout.compose(&["down"]));
     run(&mut checkout.compose(&["up", "--detach"]));
     checkout.ready();
-    let again = cluster.client().cluster().await.expect("it answers");
+    let again = cluster.client().cluster().await.expect("the node responds");
     assert_eq!(again.cluster_id, status.cluster_id);
     assert_eq!(count_lost(&cluster, &load, 100).await, 0, "after `down` and `up`");
 }
@@ -159,14 +159,14 @@ async fn softhsm_tokens_found_a_cluster_of_their_own() {
     let answer = checkout.run_script(&commands(&checkout.ready()));
     assert!(answer.contains("attack at dawn"), "{answer}");
     let cluster = Containers::new(&checkout, "docker/softhsm");
-    for node in cluster.client().cluster().await.expect("it answers").nodes {
+    for node in cluster.client().cluster().await.expect("the node responds").nodes {
         assert_eq!(node.hsm.map(|hsm| hsm.kind.to_string()).as_deref(), Some("pkcs11"));
     }
 }
 
 /// Builds the image with a real Rust toolchain, then rebuilds it after a source change.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "compiles a release twice: `cargo xtask prove image`"]
+#[ignore = "compiles a release twice: `cargo xtask measure image`"]
 async fn the_image_compiles() {
     if !enter(module_path!(), "the_image_compiles") {
         return;

@@ -32,13 +32,13 @@ const ROLLOUT_TIMEOUT: Duration = Duration::from_mins(5);
 async fn an_install_ends_in_a_cluster_that_encrypts() {
     let kube = Kubernetes::start(Version { zones: &["a", "b", "c"], ..Version::default() });
     let (chart, began) = (chart(), Instant::now());
-    kube.helm(&chart, &json!({})).await.expect("it installs");
+    kube.helm(&chart, &json!({})).await.expect("the chart installs");
     kube.wait(INSTALL_TIMEOUT).await;
     figure("seconds of helm install --wait", began.elapsed().as_secs());
 
     let notes = kube.notes(&chart, &json!({})).await;
     let typed = commands(&notes);
-    let typed = typed.split("kubectl -n kms create secret").next().expect("it has a beginning");
+    let typed = typed.split("kubectl -n kms create secret").next().expect("split yields a first part");
     let said = expect_stdout(&kube.run_script(typed).await);
     figure("seconds from an install to the first encryption", began.elapsed().as_secs());
     assert!(said.contains("attack at dawn") && said.contains("ciphertext"), "{said}");
@@ -53,17 +53,17 @@ async fn an_install_ends_in_a_cluster_that_encrypts() {
 
     // Reinstalling on the same volumes must bring back the same cluster.
     kube.uninstall().await;
-    kube.helm(&chart, &json!({})).await.expect("it installs again");
+    kube.helm(&chart, &json!({})).await.expect("the chart reinstalls");
     let again = await_voters(&access, 3, INSTALL_TIMEOUT).await;
     assert_eq!(again.cluster_id, status.cluster_id);
 }
 
-/// Runs `helm install` and the commands of the notes up to the first encryption. Returns the time
-/// and the number of typed lines; a continued line and a function body count once.
+/// Runs `helm install` and the commands in the chart's notes up to the first encryption. Returns
+/// the elapsed time and the number of commands, counting a multi-line command once.
 pub(crate) async fn first_encryption() -> (Duration, usize) {
     let kube = Kubernetes::start(Version::default());
     let (chart, began) = (chart(), Instant::now());
-    kube.helm(&chart, &json!({})).await.expect("it installs");
+    kube.helm(&chart, &json!({})).await.expect("the chart installs");
     let typed = commands(&kube.notes(&chart, &json!({})).await);
     let encrypts = "strongroom encrypt";
     let at = typed.find(encrypts).expect("the notes encrypt something");
@@ -84,7 +84,7 @@ async fn the_released_chart_is_upgraded_under_load() {
     let before = await_voters(&access, 3, INSTALL_TIMEOUT).await;
     let mut callers = ServiceWorkload::start(&access, clients(16), seed);
     await_operations(&callers, 300).await;
-    kube.helm(&chart(), &json!({})).await.expect("it upgrades");
+    kube.helm(&chart(), &json!({})).await.expect("the release upgrades");
     figure("seconds of the upgrade", kube.wait(ROLLOUT_TIMEOUT).await.as_secs());
     await_operations(&callers, 300).await;
     let after = await_voters(&access, 3, INSTALL_TIMEOUT).await;
@@ -92,7 +92,8 @@ async fn the_released_chart_is_upgraded_under_load() {
     finish("upgrade", seed, &mut callers).await;
 }
 
-/// One installation is restarted, updated with a node down, and scaled up and down.
+/// Restarts a Helm release, updates it with one node down, and scales it up and down, all under
+/// load.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollouts_and_scaling_fail_no_request() {
     let seed = Random::seed();
@@ -101,7 +102,7 @@ async fn rollouts_and_scaling_fail_no_request() {
     {
         let kube = Kubernetes::start(Version { rules, ..Version::default() });
         let chart = chart();
-        kube.helm(&chart, &json!({})).await.expect("it installs");
+        kube.helm(&chart, &json!({})).await.expect("the chart installs");
         let access = fetch_credentials(&kube).await;
         await_voters(&access, 3, INSTALL_TIMEOUT).await;
         kube.wait(INSTALL_TIMEOUT).await;
@@ -123,7 +124,7 @@ async fn rollouts_and_scaling_fail_no_request() {
         for replicas in [5, 3, 5].into_iter().take(size("CHAOS_SCALES", 2)) {
             let values = json!({"replicas": replicas, "podAnnotations": {"build": "2"}});
             let began = Instant::now();
-            kube.helm(&chart, &values).await.expect("it scales");
+            kube.helm(&chart, &values).await.expect("the release scales");
             kube.wait(ROLLOUT_TIMEOUT).await;
             await_voters(&access, replicas, ROLLOUT_TIMEOUT).await;
             figure(&format!("seconds to {replicas} voters"), began.elapsed().as_secs());
@@ -141,7 +142,7 @@ async fn update_with_one_down(kube: &Kubernetes, chart: &Chart, callers: &Servic
     // against the update.
     figure("failed after one repeat while the node was lost", callers.failed().len());
     callers.reset_failures();
-    kube.helm(chart, &json!({"podAnnotations": {"build": "2"}})).await.expect("it upgrades");
+    kube.helm(chart, &json!({"podAnnotations": {"build": "2"}})).await.expect("the release upgrades");
     await_operations(callers, 500).await;
     kube.set_partitioned(0, false).await;
     figure(
@@ -160,7 +161,7 @@ async fn bootstrap_survives_kills_at_any_moment() {
     for round in 0..rounds {
         println!("round {round}");
         let kube = Kubernetes::start(Version::default());
-        kube.helm(&chart, &json!({})).await.expect("it installs");
+        kube.helm(&chart, &json!({})).await.expect("the chart installs");
         until("all pods are there", INSTALL_TIMEOUT, || kube.pods().len() == 3).await;
         let mut volume_lost = false;
         for _ in 0..random.within(1..5) {
@@ -205,10 +206,10 @@ async fn bootstrap_restarts_after_losing_quorum() {
 async fn bootstrap_two_voters() -> Kubernetes {
     for _ in 0..5 {
         let kube = Kubernetes::start(Version::default());
-        kube.helm(&chart(), &json!({})).await.expect("it installs");
+        kube.helm(&chart(), &json!({})).await.expect("the chart installs");
         let logged = |what: &str| kube.log(&format!("{NAME}-0")).contains(what);
         let changed = |subject: &str| logged(&format!(r#""subject":"{subject}""#));
-        until("the founding", INSTALL_TIMEOUT, || logged("this node founds the cluster")).await;
+        until("the bootstrap starts", INSTALL_TIMEOUT, || logged("this node founds the cluster")).await;
         kube.set_partitioned(2, true).await;
         let was_quicker = || changed(&format!("{NAME}-2"));
         let two_vote = || logged("promoting a learner to voter") && changed("lineage");
@@ -230,12 +231,12 @@ async fn a_lost_majority_does_not_bootstrap_a_second_cluster() {
     for round in 0..rounds {
         println!("round {round}");
         let kube = Kubernetes::start(Version::default());
-        kube.helm(&chart, &json!({})).await.expect("it installs");
+        kube.helm(&chart, &json!({})).await.expect("the chart installs");
         let access = fetch_credentials(&kube).await;
         let before = await_voters(&access, 3, INSTALL_TIMEOUT).await;
         let client = access.client();
         let body = wire::CreateKey { name: "kept".into(), ..wire::CreateKey::default() };
-        client.create_key(&body).await.expect("it serves");
+        client.create_key(&body).await.expect("the cluster serves");
 
         let left = random.index(3);
         let lost: Vec<_> = (0..3).filter(|pod| *pod != left).collect();
@@ -257,7 +258,7 @@ async fn a_lost_majority_does_not_bootstrap_a_second_cluster() {
         recover(&kube, &chart, left, &lost).await;
         let after = await_voters(&access, 3, ROLLOUT_TIMEOUT).await;
         assert_eq!(after.lineage_id, before.lineage_id);
-        client.key("kept").await.expect("what was acknowledged is there");
+        client.key("kept").await.expect("the acknowledged key survived");
     }
     figure("rounds with two volumes lost and the third cut off", rounds);
 }
@@ -276,7 +277,7 @@ async fn recover(kube: &Kubernetes, chart: &Chart, left: usize, lost: &[usize]) 
     let said = expect_stdout(&kube.run_script(&recover).await);
     assert!(said.contains("cluster_id"), "{said}");
     kube.scale_to_zero().await;
-    kube.helm(chart, &json!({})).await.expect("it serves again");
+    kube.helm(chart, &json!({})).await.expect("the release is restored");
 }
 
 /// Returns the working tree's Helm chart, with the binary under test as its image.

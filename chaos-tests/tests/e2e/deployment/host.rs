@@ -27,7 +27,7 @@ async fn only_termination_signals_stop_a_node() {
     // A fatal signal would have killed the node before it answers this health check.
     cluster.await_serving(leader).await;
     assert!(cluster.is_running(leader));
-    assert_eq!(cluster.leader().await, leader, "it leads on");
+    assert_eq!(cluster.leader().await, leader, "the leader must not change");
 
     cluster.signal(leader, Signal::QUIT);
     let log = cluster.await_self_exit(leader, WAIT_TIMEOUT).await;
@@ -128,7 +128,7 @@ async fn a_node_exits_even_if_stderr_is_blocked() {
     let mut command = Command::new(binary());
     command.arg("server").arg("--config").arg(&home.config).stderr(held).kill_on_drop(true);
     let mut server = command.spawn().unwrap();
-    let ended = timeout(WAIT_TIMEOUT, server.wait()).await.expect("it ends").unwrap();
+    let ended = timeout(WAIT_TIMEOUT, server.wait()).await.expect("the process exits").unwrap();
     assert_eq!(ended.code(), Some(1));
 }
 
@@ -202,7 +202,7 @@ async fn a_removed_node_says_so() {
         assert!(Instant::now() < give_up, "{health}");
         sleep(Duration::from_millis(100)).await;
     }
-    assert!(cluster.is_running(removed), "it waits to be ended");
+    assert!(cluster.is_running(removed), "a removed node must keep running");
     // A removed node rejects even stale reads, because it no longer learns of token revocations.
     let stale = cluster.direct(removed).stale_cluster().await.unwrap_err();
     assert_eq!(stale.code(), Some(wire::Code::NoLeader), "{stale}");
@@ -245,7 +245,7 @@ async fn all_members_move_at_once() {
         let logs = (0..3).map(|node| fs::read_to_string(cluster.log_since_restart(node)).unwrap());
         logs.map(|log| log.matches("MoveMember").count()).sum::<usize>()
     };
-    until("the state knows where all are", WAIT_TIMEOUT, || told() >= 3).await;
+    until("the new addresses are replicated", WAIT_TIMEOUT, || told() >= 3).await;
 
     // Once the new addresses are replicated, the `peers.moved` setting can be removed.
     for node in 0..3 {

@@ -61,7 +61,7 @@ async fn ours_takes_fewer_lines_and_less_time() {
         },
     });
     let began = Instant::now();
-    kube.helm(&chart, &values).await.expect("it installs");
+    kube.helm(&chart, &values).await.expect("the chart installs");
     helm::until("its pods are there", helm::INSTALL_TIMEOUT, || kube.pods().len() == 3).await;
     let lines: Vec<_> = SETUP_COMMANDS.lines().filter(|line| !line.is_empty()).collect();
     let typed: String = lines.iter().map(|line| with_retry(line)).collect();

@@ -36,7 +36,7 @@ const ROWS: &[Row] = &[
         &["node.colour"],
     ),
     row(
-        "much that is wrong",
+        "several invalid settings",
         |it, _, _| {
             set(it, "api", "listen", "here");
             set(it, "hsm", "kind", "paper");
@@ -54,33 +54,33 @@ const ROWS: &[Row] = &[
         &["/data"],
     ),
     row(
-        "one that can not be made",
+        "a data directory that cannot be created",
         |it, _, _| data_dir(it, "/proc/strongroom"),
         &["/proc/strongroom"],
     ),
     row(
-        "one that can not be written",
+        "a read-only data directory",
         |it, _, _| data_dir(it, "/proc/tty/ldisc"),
         &["/proc/tty/ldisc"],
     ),
     row(
-        "one of somebody else",
+        "a directory with unrelated files",
         |it, home, _| {
-            fs::create_dir(&home.data_dir).expect("made");
+            fs::create_dir(&home.data_dir).expect("created");
             fs::write(home.data_dir.join("cat.jpg"), "x").expect("written");
             data_dir(it, &home.data_dir);
         },
         &["/data", "is not a data directory of strongroom"],
     ),
     row(
-        "one in use",
+        "a data directory in use",
         |it, _, cluster| data_dir(it, &cluster.nodes[0].data_dir),
         &["is in use by another strongroom server"],
     ),
     row(
-        "one of another node",
+        "another node's data directory",
         |it, home, cluster| {
-            fs::create_dir(&home.data_dir).expect("made");
+            fs::create_dir(&home.data_dir).expect("created");
             let file = "node.json";
             let own = cluster.nodes[0].data_dir.join(file);
             fs::copy(own, home.data_dir.join(file)).expect("copied");
@@ -119,7 +119,7 @@ const ROWS: &[Row] = &[
     Row {
         hsm: Hsm::SoftHsm,
         ..row(
-            "a library that is none",
+            "a module that is not a library",
             |it, home, _| set(it, "hsm", "module", &home.config.to_string_lossy()),
             &["config.toml cannot be loaded"],
         )
@@ -153,7 +153,7 @@ async fn a_server_that_cannot_start_says_why() {
         fs::write(&bad, toml::to_string(&config).expect("TOML")).expect("written");
         let before = (files(&home.data_dir), files(&folder.path().join("token")));
         match start(&bad).await {
-            None => wrong.push(format!("{says}: it starts all the same")),
+            None => wrong.push(format!("{says}: the server started")),
             Some(output) => {
                 let message = output_text(&output);
                 let told = names.iter().all(|name| message.contains(name));
@@ -204,7 +204,7 @@ fn only_lock_added(before: &[(PathBuf, Vec<u8>)], after: &[(PathBuf, Vec<u8>)]) 
 
 fn read(config: &Path) -> toml::Table {
     let text = fs::read_to_string(config).expect("a configuration");
-    toml::from_str(&text).expect("good TOML")
+    toml::from_str(&text).expect("valid TOML")
 }
 
 fn data_dir(config: &mut toml::Table, path: impl AsRef<Path>) {

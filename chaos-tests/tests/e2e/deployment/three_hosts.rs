@@ -56,8 +56,8 @@ async fn the_manual_is_typed_on_three_hosts() {
     let said = expect_stdout(
         &hosts.run_on_workstation(&format!("{status} && strongroom key create k")).await,
     );
-    assert!(said.contains("kms-2"), "two serve, and know the third: {said}");
-    assert!(manual.blocks.is_empty(), "not typed: {:?}", manual.blocks);
+    assert!(said.contains("kms-2"), "the status must list kms-2: {said}");
+    assert!(manual.blocks.is_empty(), "code blocks not run: {:?}", manual.blocks);
 }
 
 /// Adapts the manual's example configuration to one host's name and zone.
@@ -85,7 +85,7 @@ impl Manual {
     fn read(page: &str, section: &str) -> Self {
         let heading = format!("\n## {section}\n");
         let (_, rest) = page.split_once(&heading).expect("the page has the section");
-        let text = rest.split("\n## ").next().expect("it has a beginning");
+        let text = rest.split("\n## ").next().expect("split yields a first part");
         let blocks = text.split("\n```").skip(1).step_by(2).map(|block| {
             let (language, text) = block.split_once('\n').expect("a block has lines");
             (language.to_owned(), format!("{text}\n"))

@@ -183,12 +183,12 @@ async fn request_snapshots(
         if !disk.hits().is_empty() {
             return asked;
         }
-        println!("asked again, as the fault hit nothing: {:?}", asked.await);
+        println!("the fault was not hit, retrying: {:?}", asked.await);
         assert!(Instant::now() < give_up, "the fault hit nothing within {WAIT_TIMEOUT:?}");
     }
 }
 
 async fn await_progress(load: &Load) {
     let due = load.acknowledged.size().1 + CHANGES;
-    until("the cluster goes on", WAIT_TIMEOUT, || load.acknowledged.size().1 >= due).await;
+    until("writes continue", WAIT_TIMEOUT, || load.acknowledged.size().1 >= due).await;
 }

@@ -31,14 +31,14 @@ async fn the_leader_is_killed_under_load() {
     for kill in 0..kills {
         // Spread the kills evenly over the workload, so that each happens under load.
         let due = (amount.values * (kill + 1) / (kills + 1)).max(1);
-        until("values are made", Duration::from_mins(5), || ledger.size().1 >= due).await;
+        until("encrypts succeed", Duration::from_mins(5), || ledger.size().1 >= due).await;
         let probe = ledger.values().swap_remove(0);
         let leader = cluster.leader().await;
         let callers: Vec<_> = cluster
             .alive()
             .into_iter()
             .filter(|node| *node != leader)
-            .map(|node| (node, load.caller(&cluster, 1000 + u32::try_from(node).expect("few"))))
+            .map(|node| (node, load.caller(&cluster, 1000 + u32::try_from(node).expect("fits in u32"))))
             .collect();
         let killed = Instant::now();
         cluster.kill(leader);
@@ -48,7 +48,7 @@ async fn the_leader_is_killed_under_load() {
         cluster.await_caught_up().await;
     }
     let full = || ledger.size() >= (amount.keys, amount.values) && ledger.size().1 >= amount.values;
-    until("everything is made", Duration::from_mins(10), full).await;
+    until("the workload completes", Duration::from_mins(10), full).await;
     load.stop().await;
     cluster.await_caught_up().await;
 
@@ -63,7 +63,7 @@ async fn the_leader_is_killed_under_load() {
     figure("failover worst", format!("{} ms", worst.as_millis()));
     check_history("leader-kill", seed, &load.recorder.history());
     check_receipts(&cluster, &load.recorder.history()).await;
-    assert_eq!(lost, 0, "acknowledged keys and values must be good through every node");
+    assert_eq!(lost, 0, "acknowledged keys and values must be usable through every node");
     // Check the median only in full-size runs, because a few samples on a busy machine are too
     // noisy.
     if failovers.len() >= MEDIAN_MIN_SAMPLES {

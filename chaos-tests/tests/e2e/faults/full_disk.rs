@@ -30,7 +30,7 @@ async fn full_disks_refuse_in_time_and_heal() {
     let mut healed = Vec::new();
     for round in 0..rounds {
         let made = load.acknowledged.size().1 + 20;
-        until("changes are made", Duration::from_mins(1), || load.acknowledged.size().1 >= made)
+        until("writes succeed", Duration::from_mins(1), || load.acknowledged.size().1 >= made)
             .await;
         let key = format!("full-{round}");
         assert!(matches!(caller.create(0, &key).await, Outcome::Ok(_)));
@@ -54,9 +54,9 @@ async fn full_disks_refuse_in_time_and_heal() {
         disks[third].limit_free_space(Some(LOW_MIB));
         await_storage(&cluster, third, StorageState::Low).await;
         await_write_rejected(&mut caller, first).await;
-        assert!(matches!(caller.decrypt(first, &value).await, Outcome::Ok(_)), "uses go on");
+        assert!(matches!(caller.decrypt(first, &value).await, Outcome::Ok(_)), "decrypts must work");
         let disabled = caller.act(third, &key, Action::Disable).await;
-        assert!(matches!(disabled, Outcome::Ok(_)), "revocations go on: {disabled:?}");
+        assert!(matches!(disabled, Outcome::Ok(_)), "revocations must work: {disabled:?}");
 
         // With all three disks full, reads still work.
         for disk in &disks {
@@ -66,7 +66,7 @@ async fn full_disks_refuse_in_time_and_heal() {
         await_storage(&cluster, third, StorageState::Full).await;
         await_write_rejected(&mut caller, second).await;
         let looked = caller.act(first, &key, Action::Describe).await;
-        assert!(matches!(looked, Outcome::Ok(_)), "reads go on: {looked:?}");
+        assert!(matches!(looked, Outcome::Ok(_)), "reads must work: {looked:?}");
 
         let began = Instant::now();
         for disk in &disks {
@@ -107,10 +107,10 @@ async fn await_write_rejected(caller: &mut Caller, node: usize) {
         let outcome = caller.create(node, &name).await;
         let took = began.elapsed();
         if is_full(&outcome) {
-            assert!(took < REFUSED_WITHIN, "a refusal took {took:?}");
+            assert!(took < REFUSED_WITHIN, "the rejection took {took:?}");
             return;
         }
-        assert!(Instant::now() < give_up, "it is not refused: {outcome:?}");
+        assert!(Instant::now() < give_up, "the write is not rejected: {outcome:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -124,7 +124,7 @@ async fn await_write_accepted(cluster: &DevCluster, caller: &mut Caller, node: u
             return;
         }
         let status = cluster.client().cluster().await;
-        assert!(Instant::now() < give_up, "it is not accepted: {outcome:?}, {status:?}");
+        assert!(Instant::now() < give_up, "the write is not accepted: {outcome:?}, {status:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -132,7 +132,7 @@ async fn await_write_accepted(cluster: &DevCluster, caller: &mut Caller, node: u
 async fn await_storage(cluster: &DevCluster, node: usize, state: StorageState) {
     let give_up = Instant::now() + Duration::from_secs(20);
     loop {
-        let health = cluster.direct(node).health().await.expect("it lives");
+        let health = cluster.direct(node).health().await.expect("the node responds");
         if health.storage == Some(state) {
             return;
         }

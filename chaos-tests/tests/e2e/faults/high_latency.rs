@@ -20,9 +20,9 @@ async fn distant_members_serve_after_being_idle() {
         ..ClusterOptions::default()
     })
     .await;
-    let wire = cluster.proxy.as_ref().expect("a proxied wire");
+    let wire = cluster.proxy.as_ref().expect("the proxy is enabled");
     let key = |name: &str| CreateKey { name: name.into(), ..CreateKey::default() };
-    cluster.client().create_key(&key("first")).await.expect("made");
+    cluster.client().create_key(&key("first")).await.expect("created");
     for round_trip in [80, 150] {
         for from in cluster.alive() {
             for to in cluster.alive() {

@@ -33,7 +33,7 @@ async fn nodes_are_killed_again_and_again() {
     let mut kill = 0;
     while kill < kills {
         let due = load.acknowledged.size().1 + CHANGES;
-        until("changes are made", Duration::from_mins(1), || load.acknowledged.size().1 >= due)
+        until("writes succeed", Duration::from_mins(1), || load.acknowledged.size().1 >= due)
             .await;
         let leader = cluster.leader().await;
         let node = if random.percent(30) { leader } else { random.index(cluster.nodes.len()) };
@@ -74,7 +74,7 @@ async fn nodes_are_killed_again_and_again() {
     figure("time", format!("{} s", began.elapsed().as_secs()));
     check_history("kill-rounds", seed, &load.recorder.history());
     check_receipts(&cluster, &load.recorder.history()).await;
-    assert_eq!(lost, 0, "what was acknowledged must outlive the nodes that are killed");
+    assert_eq!(lost, 0, "acknowledged data must survive the kills");
     assert!(early * 3 + 3 >= kill, "a third of the kills come early: {early} of {kill}");
 }
 

@@ -51,7 +51,7 @@ async fn lost_state_is_rebuilt_and_rollbacks_are_detected() {
     figure("time", format!("{} s", began.elapsed().as_secs()));
     check_history("lost-state", seed, &load.recorder.history());
     check_receipts(&cluster, &load.recorder.history()).await;
-    assert_eq!(lost, 0, "what was acknowledged must outlive what a disk loses");
+    assert_eq!(lost, 0, "acknowledged data must survive one node's data loss");
 }
 
 /// Deletes the state and snapshots of the bootstrap node, which started out knowing no peers. Its
@@ -70,7 +70,7 @@ async fn the_bootstrap_node_loses_its_state(cluster: &mut DevCluster, load: &Loa
     cluster.kill(0);
     cluster.await_exit(0).await;
     for lost in ["state", "snapshots"] {
-        fs::remove_dir_all(replica(cluster, 0).join(lost)).expect("it goes");
+        fs::remove_dir_all(replica(cluster, 0).join(lost)).expect("the directory is removed");
     }
     cluster.restart(0).await;
     let found = recovery(cluster, 0).await;
@@ -82,10 +82,10 @@ async fn a_state_is_damaged(cluster: &mut DevCluster, load: &Load) {
     cluster.kill(1);
     cluster.await_exit(1).await;
     let state = replica(cluster, 1).join("state");
-    let current = fs::read_to_string(state.join("CURRENT")).expect("there is one");
+    let current = fs::read_to_string(state.join("CURRENT")).expect("at least one exists");
     let number = current.split_whitespace().next().and_then(|word| word.parse::<u64>().ok());
     let file = state.join(format!("gen-{:06}/db", number.expect("a number")));
-    let mut bytes = fs::read(&file).expect("it reads");
+    let mut bytes = fs::read(&file).expect("the read succeeds");
     let used = bytes.iter().rposition(|byte| *byte != 0).expect("it is not empty");
     for at in (0..used).step_by(256) {
         bytes[at] ^= 0x10;
@@ -111,7 +111,7 @@ async fn a_log_is_rolled_back(cluster: &mut DevCluster, load: &Load) {
 async fn a_partitioned_disk_is_rolled_back(cluster: &mut DevCluster, load: &Load) {
     let copies = roll_back(cluster, load, "").await;
     let fenced = fenced(cluster).await;
-    cluster.proxy.as_ref().expect("a proxied wire").partition(&[2], Link::CUT);
+    cluster.proxy.as_ref().expect("the proxy is enabled").partition(&[2], Link::CUT);
     cluster.start_again(2).await;
     let give_up = Instant::now() + WAIT_TIMEOUT;
     // This metric appears once the starting node has given up on reaching its peers.
@@ -119,7 +119,7 @@ async fn a_partitioned_disk_is_rolled_back(cluster: &mut DevCluster, load: &Load
         assert!(Instant::now() < give_up, "it does not start");
         sleep(Duration::from_millis(20)).await;
     }
-    cluster.proxy.as_ref().expect("a proxied wire").heal();
+    cluster.proxy.as_ref().expect("the proxy is enabled").heal();
     await_exit_or_resync(cluster, load, copies).await;
     assert!(self::fenced(cluster).await > fenced, "no peer fenced the node");
 }
@@ -133,13 +133,13 @@ async fn await_exit_or_resync(
 ) {
     let log = cluster.log_since_restart(2);
     let said = || fs::read_to_string(&log).expect("it has a log");
-    until("it is found out", WAIT_TIMEOUT, || {
+    until("the rollback is detected", WAIT_TIMEOUT, || {
         !cluster.is_running(2) || said().contains("the doubt is over")
     })
     .await;
     assert!(said().contains(ROLLBACK_MESSAGE), "{}", said());
     if cluster.is_running(2) {
-        assert!(!said().contains("remove this member"), "on one word: {}", said());
+        assert!(!said().contains("remove this member"), "one report must not stop a node: {}", said());
     } else {
         let said = cluster.await_self_exit(2, WAIT_TIMEOUT).await;
         assert!(
@@ -180,14 +180,14 @@ async fn roll_back(cluster: &mut DevCluster, load: &Load, part: &str) -> Copies 
     cluster.await_exit(2).await;
     copy(&here, &newer);
     replace(&here, &older);
-    fs::write(cluster.log_since_restart(2), "").expect("its log begins anew");
+    fs::write(cluster.log_since_restart(2), "").expect("the log is truncated");
     Copies { older: here, newer }
 }
 
 /// Waits for `more` additional acknowledged writes.
 async fn await_writes(load: &Load, more: usize) {
     let due = load.acknowledged.size().1 + more;
-    until("changes are made", WAIT_TIMEOUT, || load.acknowledged.size().1 >= due).await;
+    until("writes succeed", WAIT_TIMEOUT, || load.acknowledged.size().1 >= due).await;
 }
 
 /// Returns the cluster's report of how the node recovered its state at its last start.
@@ -201,7 +201,7 @@ async fn recovery(cluster: &DevCluster, node: usize) -> NodeRecovery {
         if let Some(recovery) = seen {
             return recovery;
         }
-        assert!(Instant::now() < give_up, "nobody says how {} came back", cluster.nodes[node].name);
+        assert!(Instant::now() < give_up, "no recovery report for {}", cluster.nodes[node].name);
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -219,18 +219,18 @@ fn replica(cluster: &DevCluster, node: usize) -> PathBuf {
 }
 
 fn replace(there: &Path, by: &Path) {
-    fs::remove_dir_all(there).expect("it goes");
+    fs::remove_dir_all(there).expect("the directory is removed");
     copy(by, there);
 }
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
-    for entry in fs::read_dir(from).expect("it reads").flatten() {
+    for entry in fs::read_dir(from).expect("the read succeeds").flatten() {
         let target = to.join(entry.file_name());
         if entry.path().is_dir() {
             copy(&entry.path(), &target);
         } else {
-            fs::copy(entry.path(), target).expect("it copies");
+            fs::copy(entry.path(), target).expect("the copy succeeds");
         }
     }
 }

@@ -22,7 +22,7 @@ async fn a_leader_cut_off_from_its_peers_serves_nothing() {
         ..ClusterOptions::default()
     })
     .await;
-    let wire = cluster.proxy.as_ref().expect("a proxied wire");
+    let wire = cluster.proxy.as_ref().expect("the proxy is enabled");
     let mut load = Load::storm(&cluster, clients(4), 8, seed);
 
     let mut heals = Vec::new();
@@ -70,7 +70,7 @@ async fn a_slow_link_slows_nobody_else() {
         ..ClusterOptions::default()
     })
     .await;
-    let wire = cluster.proxy.as_ref().expect("a proxied wire");
+    let wire = cluster.proxy.as_ref().expect("the proxy is enabled");
     let load = Load::storm(&cluster, 0, 1, 0);
     let mut caller = load.caller(&cluster, 0);
     let leader = cluster.leader().await;

@@ -41,7 +41,7 @@ async fn a_paused_leader_honours_what_was_revoked_meanwhile() {
         cluster.resume(leader);
         assert_rejected_everywhere(&cluster, &load, &value).await;
         for outcome in waiting.join_all().await {
-            assert!(!matches!(outcome, Outcome::Ok(_)), "the old leader opened it: {outcome:?}");
+            assert!(!matches!(outcome, Outcome::Ok(_)), "the old leader decrypted: {outcome:?}");
         }
         cluster.await_serving(leader).await;
     }
@@ -81,7 +81,7 @@ pub(crate) async fn revoke(caller: &Caller, nodes: &[usize], key: &str) {
                 return;
             }
         }
-        assert!(Instant::now() < give_up, "{key} can not be disabled through {nodes:?}");
+        assert!(Instant::now() < give_up, "{key} cannot be disabled through {nodes:?}");
     }
 }
 
@@ -92,7 +92,7 @@ pub(crate) async fn assert_rejected_everywhere(cluster: &DevCluster, load: &Load
     for node in 0..cluster.nodes.len() {
         for delay in [0, 1, 10, 100] {
             let caller =
-                load.caller(cluster, 1200 + delay * 10 + u32::try_from(node).expect("few"));
+                load.caller(cluster, 1200 + delay * 10 + u32::try_from(node).expect("fits in u32"));
             let value = Arc::clone(&value);
             probes.spawn(async move {
                 sleep(Duration::from_millis(delay.into())).await;
@@ -103,7 +103,7 @@ pub(crate) async fn assert_rejected_everywhere(cluster: &DevCluster, load: &Load
     for (node, delay, outcome) in probes.join_all().await {
         assert!(
             !matches!(outcome, Outcome::Ok(_)),
-            "node {node} opened a revoked key {delay} ms after: {outcome:?}"
+            "node {node} decrypted {delay} ms after the revocation: {outcome:?}"
         );
     }
 }

@@ -33,7 +33,7 @@ async fn the_power_fails_for_all_nodes_at_once() {
     let (mut lost_in_rounds, mut recoveries) = (0, Vec::new());
     for round in 1..=rounds {
         let due = load.acknowledged.size().1 + CHANGES;
-        until("changes are made", Duration::from_mins(2), || load.acknowledged.size().1 >= due)
+        until("writes succeed", Duration::from_mins(2), || load.acknowledged.size().1 >= due)
             .await;
         let longer = random.within(0..u64::try_from(MAX_EXTRA_DELAY.as_millis()).expect("short"));
         sleep(Duration::from_millis(longer)).await;
@@ -79,7 +79,7 @@ async fn the_power_fails_for_all_nodes_at_once() {
     figure("from power to the first change, worst", format!("{} ms", worst.as_millis()));
     check_history("power-loss", seed, &load.recorder.history());
     check_receipts(&cluster, &load.recorder.history()).await;
-    assert_eq!(lost + lost_in_rounds, 0, "what was acknowledged must outlive a loss of power");
+    assert_eq!(lost + lost_in_rounds, 0, "acknowledged data must survive a power loss");
     drop(cluster);
 }
 

@@ -21,7 +21,7 @@ async fn rotation_join_and_evict_work_and_it_catches_up() {
     let amount = LoadSize { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };
     let mut load = Load::values(&cluster, clients(4), amount, seed);
     let ledger = load.acknowledged.clone();
-    until("values are made", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
+    until("encrypts succeed", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
 
     let leader = cluster.leader().await;
     let down = (leader + 1) % cluster.nodes.len();
@@ -32,7 +32,7 @@ async fn rotation_join_and_evict_work_and_it_catches_up() {
     let rotated = cluster.run_cli(&["cluster", "rotate-kek", "--wait", "--timeout", "10m"]).await;
     assert!(rotated.status.success(), "{}", output_text(&rotated));
     let status = await_rotation(&cluster, before).await;
-    assert_eq!(status.kek.absent, [cluster.nodes[down].id], "what is missing is told");
+    assert_eq!(status.kek.absent, [cluster.nodes[down].id], "the status must name the absent node");
     assert!(output_text(&rotated).contains("which do not answer"), "{}", output_text(&rotated));
     figure("seconds of a rotation without it", format!("{:.1}", began.elapsed().as_secs_f64()));
 

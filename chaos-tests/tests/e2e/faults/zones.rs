@@ -22,7 +22,7 @@ async fn any_one_zone_may_be_lost() {
     let amount = LoadSize { keys: 20, values: size("CHAOS_VALUES", 100) };
     let mut load = Load::values(&cluster, clients(4), amount, seed);
     let ledger = load.acknowledged.clone();
-    until("values are made", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
+    until("encrypts succeed", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
 
     let mut outages = Vec::new();
     for zone in ["a", "b", "c"] {
@@ -36,7 +36,7 @@ async fn any_one_zone_may_be_lost() {
         let probe = ledger.values().swap_remove(0);
         for node in cluster.alive() {
             while !matches!(caller.decrypt(node, &probe).await, Outcome::Ok(_)) {
-                assert!(killed.elapsed() < Duration::from_secs(10), "zone {zone} is missed");
+                assert!(killed.elapsed() < Duration::from_secs(10), "no service without zone {zone}");
             }
         }
         let leader = cluster.leader().await;

@@ -52,11 +52,11 @@ async fn bad_input_gets_specific_errors_and_changes_nothing() {
         }
     }
     // Send a request with no token, and one with an invalid token.
-    let ca = std::fs::read(&cluster.ca).expect("the CA is a file");
+    let ca = std::fs::read(&cluster.ca).expect("the CA file is readable");
     let stranger = Client::builder([cluster.nodes[0].address.clone()]).ca_pem(ca);
     for stranger in [stranger.clone(), stranger.token("sr_nobody")] {
         let answer = stranger.build().expect("a client").send(Request::get("/v1/keys")).await;
-        let (code, _) = parse_problem(&answer.expect("an answer")).expect("a problem");
+        let (code, _) = parse_problem(&answer.expect("a response")).expect("a problem");
         assert_eq!(code, "unauthenticated");
     }
     assert!(wrong.is_empty(), "{} wrong answers:\n{}", wrong.len(), wrong.join("\n"));
@@ -170,7 +170,7 @@ fn requests() -> Vec<Row> {
             "",
         ),
         row(
-            "a purpose it can not serve",
+            "a purpose that the algorithm does not support",
             post(
                 "/v1/keys",
                 &json!({"name": "x", "algorithm": "aes-256-gcm", "purpose": "sign_verify"}),
@@ -248,7 +248,7 @@ fn requests() -> Vec<Row> {
             "65536",
         ),
         row(
-            "random bytes less than none",
+            "a negative number of random bytes",
             post("/v1/random", &json!({"bytes": -1})),
             &["malformed", "invalid_argument"],
             "",
@@ -267,7 +267,7 @@ fn requests() -> Vec<Row> {
             "1000",
         ),
         row(
-            "a page from nowhere",
+            "an invalid page token",
             Request::get("/v1/keys?page_token=%25%25"),
             &["malformed", "invalid_argument"],
             "",
@@ -279,13 +279,13 @@ fn requests() -> Vec<Row> {
             "",
         ),
         row(
-            "a duration that is none",
+            "an invalid duration",
             post("/v1/keys/mine/schedule-destruction", &json!({"after": "soon"})),
             &["malformed", "invalid_argument"],
             "",
         ),
         row(
-            "a revision of long ago",
+            "an outdated revision",
             post("/v1/keys/mine/rotate", &json!({}))
                 .header(http::header::IF_MATCH, HeaderValue::from_static("\"0\"")),
             &["revision_mismatch"],

@@ -19,7 +19,7 @@ use crate::e2e::support::{until, until_status};
 async fn the_command_line_helps_a_person() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let survives = |status: &wire::ClusterStatus| status.survives.nodes == 1;
-    until_status(&cluster, "a node may be lost", Duration::from_mins(1), survives).await;
+    until_status(&cluster, "one failure is tolerated", Duration::from_mins(1), survives).await;
 
     nodes_have_names(&cluster).await;
     a_closed_pipe_is_not_an_error(&cluster);
@@ -35,7 +35,7 @@ async fn run_cli(cluster: &DevCluster, words: &str) -> Output {
 
 fn stdout(output: &Output) -> String {
     assert!(output.status.success(), "{}: {}", output.status, output_text(output));
-    String::from_utf8(output.stdout.clone()).expect("it prints text")
+    String::from_utf8(output.stdout.clone()).expect("the output is UTF-8")
 }
 
 async fn nodes_have_names(cluster: &DevCluster) {
@@ -88,7 +88,7 @@ fn a_closed_pipe_is_not_an_error(cluster: &DevCluster) {
         drop(reader);
         let mut command = cluster.cli_command(&words.split(' ').collect::<Vec<_>>()).into_std();
         let child = command.stdin(Stdio::null()).stdout(writer).stderr(Stdio::piped()).spawn();
-        let output = child.and_then(std::process::Child::wait_with_output).expect("it runs");
+        let output = child.and_then(std::process::Child::wait_with_output).expect("the process runs");
         assert!(output.status.success(), "{words}: {}: {}", output.status, output_text(&output));
         assert_eq!(output_text(&output), "", "{words}");
     }
@@ -167,19 +167,19 @@ async fn no_command_can_be_dumped() {
     let folder = tempfile::tempdir().expect("a folder");
     let program = folder.path().join("strongroom");
     fs::copy(binary(), &program).expect("a copy that everybody can run");
-    fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("it is ours");
+    fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("this process is the owner");
     let mut command = Command::new(program);
     // Reading the token from stdin keeps the process alive while the test inspects it.
     command.args(["key", "list", "--token-file", "/dev/stdin"]).stdin(Stdio::piped());
     if rustix::process::geteuid().is_root() {
         command.uid(NOBODY);
     }
-    let mut command = command.spawn().expect("it runs");
+    let mut command = command.spawn().expect("the process runs");
     let memory = format!("/proc/{}/mem", command.id());
     until("its memory is root's", Duration::from_secs(10), || {
-        fs::metadata(&memory).expect("it waits").uid() == 0
+        fs::metadata(&memory).expect("the process is running").uid() == 0
     })
     .await;
-    command.kill().expect("it waits");
-    command.wait().expect("it ends");
+    command.kill().expect("the process is running");
+    command.wait().expect("the process exits");
 }

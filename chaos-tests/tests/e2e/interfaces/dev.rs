@@ -44,13 +44,13 @@ async fn the_pages_are_typed_word_for_word() {
     let home = tempfile::tempdir().expect("a folder");
     let log = fs::File::create(home.path().join("dev.log")).expect("a file");
     let mut dev = shell(home.path(), "exec \"$PROGRAM\" dev");
-    let mut dev = dev.env("CARGO_PKG_NAME", "strongroom").stdout(log).spawn().expect("it runs");
+    let mut dev = dev.env("CARGO_PKG_NAME", "strongroom").stdout(log).spawn().expect("the process runs");
     let described = home.path().join("strongroom-dev/cluster.json");
     until("a whole cluster", START_TIMEOUT, || described.exists()).await;
 
     let commands: String = PAGES.iter().map(|(page, headings)| commands(page, headings)).collect();
     let script = format!("trap 'echo \"failed: $BASH_COMMAND\"' ERR\n{commands}{START_PAGE}");
-    let typed = shell(home.path(), &script).output().await.expect("it runs");
+    let typed = shell(home.path(), &script).output().await.expect("the process runs");
     let said = output_text(&typed);
     println!("{said}");
     let failed: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("failed: ")).collect();
@@ -68,19 +68,19 @@ async fn the_pages_are_typed_word_for_word() {
         "\ndevelopment: true\n",
         "\n4111\n",
     ] {
-        assert!(said.contains(shown), "nothing shows {shown:?}");
+        assert!(said.contains(shown), "the output lacks {shown:?}");
     }
 
-    let process = Pid::from_raw(i32::try_from(dev.id().expect("it runs")).expect("an id"));
+    let process = Pid::from_raw(i32::try_from(dev.id().expect("the process runs")).expect("an id"));
     // Simulate closing the terminal of `strongroom dev`.
-    kill_process(process.expect("an id"), Signal::HUP).expect("it runs");
-    assert!(dev.wait().await.expect("it ends").success());
+    kill_process(process.expect("an id"), Signal::HUP).expect("the process runs");
+    assert!(dev.wait().await.expect("the process exits").success());
     // All nodes must have stopped, including the restarted one, which is not a child of `strongroom
     // dev`.
     for port in [8443, 8453, 8463] {
         std::net::TcpListener::bind(("127.0.0.1", port)).expect("all nodes are stopped");
     }
-    let late = shell(home.path(), "\"$PROGRAM\" dev restart n1").output().await.expect("it runs");
+    let late = shell(home.path(), "\"$PROGRAM\" dev restart n1").output().await.expect("the process runs");
     assert_fails(&late, "the cluster is stopped: `strongroom dev` starts");
 }
 
@@ -114,10 +114,10 @@ async fn one_node_is_killed_and_restarted() {
     let type_in = async |words: &[&str]| {
         let mut command = Command::new(binary());
         command.arg("dev").args(words).arg("--data-dir").arg(&data);
-        command.output().await.expect("it runs")
+        command.output().await.expect("the process runs")
     };
     let process = || {
-        let text = fs::read(data.join("cluster.json")).expect("it is there");
+        let text = fs::read(data.join("cluster.json")).expect("the file exists");
         let document: Value = serde_json::from_slice(&text).expect("JSON");
         document["nodes"][1]["pid"].as_u64().expect("a process id")
     };
@@ -143,7 +143,7 @@ async fn one_node_is_killed_and_restarted() {
 
     assert_fails(&type_in(&["--nodes", "5", "kill", "n1"]).await, "cannot be used with");
     let elsewhere = Command::new(binary()).args(["dev", "kill", "n1"]).current_dir("/").output();
-    assert_fails(&elsewhere.await.expect("it runs"), "strongroom-dev holds no cluster");
+    assert_fails(&elsewhere.await.expect("the process runs"), "strongroom-dev holds no cluster");
 }
 
 fn assert_succeeds(output: &Output, says: &str) {

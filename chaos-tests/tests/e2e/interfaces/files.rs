@@ -18,7 +18,7 @@ async fn shell(cluster: &DevCluster, folder: &Path, lines: &str) -> String {
 
 fn shell_command(cluster: &DevCluster, folder: &Path, bash: &[&str], lines: &str) -> Command {
     let program = chaos_tests::dev_cluster::binary();
-    let program = program.parent().expect("it is in a folder").display().to_string();
+    let program = program.parent().expect("the path has a parent").display().to_string();
     let path = std::env::var("PATH").expect("there is a PATH");
     let mut command = Command::new(bash[0]);
     command.args(&bash[1..]).args(["-ec", lines]).current_dir(folder);
@@ -69,12 +69,12 @@ async fn read_in_python(cluster: &DevCluster, folder: &Path, plain: &[u8]) {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/file-format.md");
     let page = fs::read_to_string(page).expect("the page is part of the checkout");
     let (_, program) = page.split_once("```python\n").expect("it has a program");
-    let (program, _) = program.split_once("```").expect("which ends");
+    let (program, _) = program.split_once("```").expect("the code block is closed");
     fs::write(folder.join("read.py"), program).expect("written");
     let python = std::env::var("STRONGROOM_PYTHON").unwrap_or_else(|_| "python3".into());
     shell(cluster, folder, &format!("{python} read.py sealed x > read")).await;
     assert!(
-        fs::read(folder.join("read")).expect("it is there") == plain,
+        fs::read(folder.join("read")).expect("the file exists") == plain,
         "it reads something else"
     );
 
@@ -105,9 +105,9 @@ async fn a_mounted_file_is_overwritten_in_place() {
     let output = run(&mut shell_command(cluster, folder, &isolated, lines)).await;
     assert!(output.status.success(), "{}", output_text(&output));
     assert_eq!(
-        fs::read(folder.join("behind")).expect("it is there"),
-        fs::read(folder.join("plain")).expect("it is there")
+        fs::read(folder.join("behind")).expect("the file exists"),
+        fs::read(folder.join("plain")).expect("the file exists")
     );
-    let names = fs::read_to_string(folder.join("names")).expect("it is there");
+    let names = fs::read_to_string(folder.join("names")).expect("the file exists");
     assert!(!names.contains(".tmp"), "a temporary file is left:\n{names}");
 }

@@ -38,7 +38,7 @@ impl CliFixture {
     }
 
     fn read(&self, name: &str) -> Vec<u8> {
-        fs::read(self.folder.path().join(name)).expect("it is there")
+        fs::read(self.folder.path().join(name)).expect("the file exists")
     }
 }
 
@@ -124,7 +124,7 @@ async fn export_and_import_round_trip(fixture: &CliFixture) {
     let bytes = |name: &str| {
         wire::Bytes64::parse(exported[name].as_str().expect("text")).expect("base64").0
     };
-    let opened = recipient.open(&bytes("info"), &bytes("sealed")).expect("it opens");
+    let opened = recipient.open(&bytes("info"), &bytes("sealed")).expect("decryption succeeds");
     opened.expose(|material| assert_eq!(material, fixture.read("own.der")));
 
     fixture.run("key create transport --algorithm aes-256-kwp", 0).await;

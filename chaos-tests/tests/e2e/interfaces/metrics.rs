@@ -34,7 +34,7 @@ async fn a_node_serves_what_the_manual_describes() {
     let manual = manual();
     let mut seen = BTreeSet::from(INITIALLY_ABSENT.map(str::to_owned));
     for node in 0..cluster.nodes.len() {
-        let page = metrics(&cluster, node).await.expect("it is served");
+        let page = metrics(&cluster, node).await.expect("the request succeeds");
         for (name, about) in served(&page) {
             assert_eq!(
                 Some(&about),
@@ -48,7 +48,7 @@ async fn a_node_serves_what_the_manual_describes() {
     assert!(missing.is_empty(), "in docs/reference/metrics.md, and served by no node: {missing:?}");
 
     let expires = metric(&cluster, leader, "strongroom_certificate_expiry_timestamp_seconds").await;
-    let now = SystemTime::UNIX_EPOCH.elapsed().expect("it is later").as_secs();
+    let now = SystemTime::UNIX_EPOCH.elapsed().expect("the clock is after 1970").as_secs();
     let days = (expires.expect("callers see a certificate") - now) / 86400;
     assert!((28..=30).contains(&days), "it expires in {days} days");
 }

@@ -57,8 +57,8 @@ async fn generated_typescript_and_go_clients_work() {
     figure("Go client (openapi-generator): tours made", 1);
 }
 
-/// Fuzzes the API with Schemathesis. It runs in an isolated network with its own token, and is kept
-/// away from the nodes that form the quorum.
+/// Fuzzes the API with Schemathesis, in an isolated network and with its own token. It is given the
+/// voters' ids so that it leaves them alone and the cluster keeps its quorum.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schemathesis_finds_the_document_true() {
     let tools = tool("TOURS_SCHEMATHESIS");
@@ -75,13 +75,13 @@ async fn schemathesis_finds_the_document_true() {
     cluster.lift_failure_limit(0).await;
     cluster.permit_export(&cluster.token).await;
     let signed = run_signed_operations(&mut cluster).await;
-    let spare = cluster.nodes.last().expect("it joined").id;
+    let spare = cluster.nodes.last().expect("the node joined").id;
     let walk = ToolWorkspace::new(&cluster, "schemathesis")
         .await
         .with_env("TOUR_DOCUMENT", "openapi.json");
     let walk = walk.with_env("TOUR_SPARE_NODE", spare.to_string());
     let told = walk.run(&python, &["walk.py"]).await;
-    let (_, walked) = told.trim().rsplit_once("= ").expect("it ends with their number");
+    let (_, walked) = told.trim().rsplit_once("= ").expect("the output ends with a count");
     let walked: usize = walked.parse().expect("a number");
     figure("operations answered 2xx", walked + signed);
 
@@ -107,7 +107,7 @@ async fn schemathesis_finds_the_document_true() {
         let (number, _) = line.trim().split_once(" generated")?;
         number.replace(',', "").parse::<u64>().ok()
     });
-    figure("requests by schemathesis", generated.expect("it says how many"));
+    figure("requests by schemathesis", generated.expect("the output has a count"));
     figure("violations of the document", 0);
 }
 
@@ -120,7 +120,7 @@ async fn run_signed_operations(cluster: &mut DevCluster) -> usize {
     let (joined, ()) = tokio::join!(newcomer.join(cluster, &token), approve(cluster, "n4"));
     assert!(joined.status.success(), "{}", output_text(&joined));
     let members = cluster.status().await.nodes;
-    let id = members.iter().find(|node| node.name == "n4").expect("it joined").id;
+    let id = members.iter().find(|node| node.name == "n4").expect("the node joined").id;
     newcomer.add_to_cluster(cluster, id);
 
     // `--auto-approve` exercises the `grant_joins` operation.
@@ -181,8 +181,8 @@ async fn no_example_of_the_document_is_refused_for_its_form() {
     for (request, id) in examples {
         if id.starts_with("tail_audit") {
             // The audit tail is an endless stream, so only check that it starts.
-            client.download(request).await.expect("it begins");
-        } else if let Some(problem) = client.send(request).await.expect("an answer").problem() {
+            client.download(request).await.expect("the stream starts");
+        } else if let Some(problem) = client.send(request).await.expect("a response").problem() {
             let is_wrong = matches!(problem.code, Code::Malformed | Code::InvalidPolicy | Code::Forbidden)
                 // The login example uses a made-up credential, so 401 is expected there.
                 || (problem.code == Code::Unauthenticated && id != "login");

@@ -15,7 +15,7 @@ async fn the_python_client_passes_its_tests() {
     tests.args(["-B", "-m", "pytest", "-p", "no:cacheprovider", "-rs"]);
     tests.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../clients/python"));
     tests.env("STRONGROOM_DEV", cluster.folder().join("data")).env("STRONGROOM_BIN", binary());
-    let output = tests.output().expect("it runs");
+    let output = tests.output().expect("the process runs");
     let said = output_text(&output);
     println!("{said}");
     assert!(output.status.success(), "pytest ended with {}", output.status);

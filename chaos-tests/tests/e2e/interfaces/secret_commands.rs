@@ -19,7 +19,7 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
     let client = cluster.client();
     for name in ["old", "new"] {
         let key = CreateKey { name: name.into(), ..CreateKey::default() };
-        client.create_key(&key).await.expect("made");
+        client.create_key(&key).await.expect("created");
     }
     let mut lines = String::from("\u{feff}# of the table\r\n\r\n");
     for number in 0..3_u8 {
@@ -102,12 +102,12 @@ async fn tokens_are_revoked_by_name_and_by_themselves() {
     let ttl = Some(Span::from_hours(1));
     for roles in [vec![], vec![TokenRole::User]] {
         let new = CreateToken { name: "leaving".into(), ttl, roles, ..CreateToken::default() };
-        let made = client.create_token(&new).await.expect("made");
-        let other = client.create_token(&new).await.expect("made");
+        let made = client.create_token(&new).await.expect("created");
+        let other = client.create_token(&new).await.expect("created");
         let mut leave = cluster.cli_command(&["token", "revoke", "--self"]);
         let bearer = format!("Bearer {}", made.token);
         let own = client.with_header("Authorization", &bearer).expect("a header");
-        let refused = own.revoke_token(&other.id).await.expect_err("it is of somebody else");
+        let refused = own.revoke_token(&other.id).await.expect_err("the token is not the caller's");
         assert_eq!(refused.code(), Some(wire::Code::Forbidden));
         let left = run(leave.env("STRONGROOM_TOKEN", &made.token)).await;
         assert!(left.status.success(), "{}", output_text(&left));

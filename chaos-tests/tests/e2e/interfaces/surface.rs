@@ -62,7 +62,7 @@ async fn nothing_released_is_gone() {
         .extend(exit_codes(&cluster, &binary()).into_iter().map(|it| format!("exit codes: {it}")));
     missed.extend(configuration(&binary()).into_iter().map(|it| format!("configuration: {it}")));
     figure("released lines held", lines);
-    assert!(missed.is_empty(), "callers of released programs miss:\n  {}", missed.join("\n  "));
+    assert!(missed.is_empty(), "breaking changes since a release:\n  {}", missed.join("\n  "));
 }
 
 /// Adds new entries from `current` to the list file `name`, keeping its header comment.
@@ -90,7 +90,7 @@ async fn the_lists_hold_all_that_was_released() {
 
 async fn extract_surface(cluster: &DevCluster, program: &Path) -> Surface {
     let request = Request::get("/v1/openapi.json");
-    let document = cluster.client().call::<Value>(request).await.expect("it answers").value;
+    let document = cluster.client().call::<Value>(request).await.expect("the node responds").value;
     let (routes, schemas) = surface::http(&document);
     let mut surface = Surface::from([
         ("routes.txt", routes),
@@ -107,15 +107,15 @@ async fn metrics(cluster: &DevCluster, program: &Path) -> SurfaceList {
     let leader = cluster.leader().await;
     let follower = cluster.direct((leader + 1) % cluster.nodes.len());
     let key = CreateKey { name: "measured".into(), ..CreateKey::default() };
-    follower.create_key(&key).await.expect("it is forwarded");
+    follower.create_key(&key).await.expect("forwarding succeeds");
     let item =
         Encrypt { plaintext: b"x".to_vec().into(), aad: Bytes64::default(), ..Encrypt::default() };
-    follower.encrypt("measured", &item).await.expect("it is forwarded");
+    follower.encrypt("measured", &item).await.expect("forwarding succeeds");
     cluster.client().snapshot().await.expect("a snapshot");
 
     let mut shown = SurfaceList::new();
     for node in 0..cluster.nodes.len() {
-        let text = support::metrics(cluster, node).await.expect("it answers");
+        let text = support::metrics(cluster, node).await.expect("the node responds");
         surface::metrics(&text, &mut shown);
     }
     let program = fs::read(program).expect("it is a file");
@@ -159,7 +159,7 @@ fn enum_values() -> SurfaceList {
 fn exit_codes(cluster: &DevCluster, program: &Path) -> Vec<String> {
     // A listener that never responds, to simulate a hung server.
     let nobody = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
-    let nobody = nobody.local_addr().expect("it is bound").to_string();
+    let nobody = nobody.local_addr().expect("the listener is bound").to_string();
     let config = cluster.nodes[0].config.display().to_string();
     let scratch = tempfile::tempdir().expect("a folder");
     let mut wrong = Vec::new();
@@ -175,7 +175,7 @@ fn exit_codes(cluster: &DevCluster, program: &Path) -> Vec<String> {
                 run.env(name, value);
                 words.remove(0);
             }
-            let output = run.args(words).current_dir(&scratch).output().expect("it runs");
+            let output = run.args(words).current_dir(&scratch).output().expect("the process runs");
             if output.status.code() != Some(expected) {
                 let ended = output.status;
                 wrong.push(format!(
@@ -198,13 +198,13 @@ fn configuration(program: &Path) -> Vec<String> {
     let read = |sections: &BTreeMap<&str, String>| {
         fs::write(&file, sections.values().cloned().collect::<String>()).expect("written");
         let mut health = Command::new(program);
-        let output = health.args(["health", "--config"]).arg(&file).output().expect("it runs");
+        let output = health.args(["health", "--config"]).arg(&file).output().expect("the process runs");
         // An error about `admin.sock` means that the configuration parsed and the command went on
         // to contact the server.
         let said = output_text(&output);
         if said.contains("admin.sock") { Ok(()) } else { Err(said) }
     };
-    let text = fs::read_to_string(folder().join("configuration.txt")).expect("it is there");
+    let text = fs::read_to_string(folder().join("configuration.txt")).expect("the file exists");
     let groups = groups(&text, &scratch.path().display().to_string());
     // Build a base configuration from the first variant of each required section.
     let mut base = BTreeMap::new();
@@ -224,7 +224,7 @@ fn configuration(program: &Path) -> Vec<String> {
     }
     let mut unknown = base.clone();
     unknown.insert("[log]", "[log]\nno_such_key = 1\n".into());
-    assert!(read(&unknown).is_err(), "a configuration is not looked at");
+    assert!(read(&unknown).is_err(), "an unknown setting must be rejected");
     wrong
 }
 

@@ -32,6 +32,6 @@ async fn other_implementations_agree_both_ways() {
     let said = output_text(&output);
     assert!(output.status.success(), "{said}");
     let count = said.lines().find_map(|line| line.strip_prefix("comparisons = "));
-    let count: u64 = count.expect("it counts them").parse().expect("a number");
+    let count: u64 = count.expect("the output has a count").parse().expect("a number");
     figure("comparisons with other implementations", count);
 }

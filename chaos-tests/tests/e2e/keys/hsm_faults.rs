@@ -72,7 +72,7 @@ impl HsmScenario {
     /// cannot open new ones, because its TLS key is in the HSM.
     async fn open_peer_connections(&self) {
         for node in self.cluster.alive() {
-            let status = self.cluster.direct(node).cluster().await.expect("it answers");
+            let status = self.cluster.direct(node).cluster().await.expect("the node responds");
             assert!(status.nodes.iter().all(|node| node.role.is_some()), "{status:?}");
         }
     }
@@ -87,7 +87,7 @@ impl HsmScenario {
         assert!(took <= FAILOVER_LIMIT, "{took:?}");
         let status = self.cluster.status().await;
         let seen = status.nodes.iter().find(|node| node.id == self.cluster.nodes[leader].id);
-        let hsm = seen.and_then(|node| node.hsm.as_ref()).expect("it says how its slot is");
+        let hsm = seen.and_then(|node| node.hsm.as_ref()).expect("the HSM status is reported");
         assert!(hsm.state == HsmState::Unhealthy && hsm.reason.is_some(), "{hsm:?}");
 
         let start = Instant::now();
@@ -101,8 +101,8 @@ impl HsmScenario {
 
     async fn all_tokens_go_away(&mut self) {
         self.open_peer_connections().await;
-        let (kept, spare) = (self.make_key().await.expect("made"), self.make_key().await);
-        let spare = spare.expect("made");
+        let (kept, spare) = (self.make_key().await.expect("created"), self.make_key().await);
+        let spare = spare.expect("created");
         let start = Instant::now();
         for node in self.cluster.alive() {
             self.remove_token(node);
@@ -114,9 +114,10 @@ impl HsmScenario {
         self.client.disable_key(&spare).await.expect("a caretaker revokes");
         let disabled = self.client.key(&spare).await.expect("it reads what it wrote");
         assert_eq!(disabled.name, spare);
-        let refused = self.use_key(&kept).await.expect_err("nobody can use a key");
+        let refused = self.use_key(&kept).await.expect_err("no HSM is available");
         assert_eq!(refused.code(), Some(Code::HsmUnavailable), "{refused}");
-        // A periodic task sets the gauge, so it can lag behind the role.
+        // Poll for the metric, because a periodic task updates it some time after the node's role
+        // changes.
         eventually("the gauge shows the caretaker", async || {
             metric(&self.cluster, caretaker, "strongroom_caretaker").await == Some(1)
         })
@@ -141,10 +142,10 @@ impl HsmScenario {
         self.quirks[leader].set("slow=200");
         for _ in 0..3 {
             let start = Instant::now();
-            self.make_and_use().await.expect("slow is not broken");
+            self.make_and_use().await.expect("a slow HSM still works");
             self.record_time("a key made and used, at 200 ms a call", start);
         }
-        assert_eq!(self.cluster.leader().await, leader, "slow is no reason to hand over");
+        assert_eq!(self.cluster.leader().await, leader, "a slow HSM must not cause a failover");
         self.quirks[leader].set("");
     }
 
@@ -184,7 +185,7 @@ impl HsmScenario {
 
     async fn the_pin_is_rotated(&mut self) {
         let leader = self.cluster.leader().await;
-        let hsm = self.cluster.nodes[leader].hsm.clone().expect("a software HSM");
+        let hsm = self.cluster.nodes[leader].hsm.clone().expect("the node uses SoftHSM");
         let fresh = hsm.pin_file.with_extension("new");
         let number = getrandom::u64().expect("randomness");
         fs::write(&fresh, format!("{number:016x}")).expect("written");
@@ -213,17 +214,17 @@ impl HsmScenario {
     }
 
     fn tokens(&self, node: usize) -> PathBuf {
-        self.cluster.nodes[node].hsm.as_ref().expect("a software HSM").tokens_dir.clone()
+        self.cluster.nodes[node].hsm.as_ref().expect("the node uses SoftHSM").tokens_dir.clone()
     }
 
     fn remove_token(&self, node: usize) {
         let tokens = self.tokens(node);
-        fs::rename(&tokens, away(&tokens)).expect("it is there");
+        fs::rename(&tokens, away(&tokens)).expect("the file exists");
     }
 
     fn restore_token(&self, node: usize) {
         let tokens = self.tokens(node);
-        fs::rename(away(&tokens), &tokens).expect("it was put away");
+        fs::rename(away(&tokens), &tokens).expect("the token was moved");
     }
 
     async fn make_key(&mut self) -> Result<String, Error> {
@@ -287,7 +288,7 @@ impl HsmScenario {
                     return node;
                 }
             }
-            assert!(Instant::now() < give_up, "nobody is {role:?}");
+            assert!(Instant::now() < give_up, "no node has the role {role:?}");
             sleep(POLL_INTERVAL).await;
         }
     }

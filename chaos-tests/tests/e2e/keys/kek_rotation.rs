@@ -130,7 +130,7 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
     );
     figure("time", format!("{} s", began.elapsed().as_secs()));
     check_history("kek-rotation", seed, &load.recorder.history());
-    assert_eq!(lost + lost_before, 0, "what was acknowledged must outlive the rotations");
+    assert_eq!(lost + lost_before, 0, "acknowledged data must survive the rotations");
     let digests: Vec<_> =
         status.nodes.iter().filter_map(|node| node.state_digest.as_ref()).collect();
     for (one, other) in digests.iter().zip(digests.iter().skip(1)) {
@@ -162,7 +162,7 @@ async fn await_phase(
         let left = last.map_or(0, |one| one.versions);
         let total = status.kek.total.max(1);
         match moment {
-            RotationPhase::Distributing => unreachable!("it was met already"),
+            RotationPhase::Distributing => unreachable!("handled above"),
             RotationPhase::Activating if active => return "just active",
             RotationPhase::Rewrapping if active && left > 0 && left * 3 <= total * 2 => {
                 return "blobs are moved";
@@ -289,10 +289,10 @@ async fn round_trip(client: &client::Client, key: &str) -> Result<(), String> {
         Decrypt { ciphertext: made.ciphertext, aad: Vec::new().into(), ..Decrypt::default() };
     let opened = client.decrypt(key, &item).await.map_err(said)?;
     let same = opened.plaintext.expose(|bytes| bytes == b"plain");
-    if same { Ok(()) } else { Err(format!("{key} opened to other bytes")) }
+    if same { Ok(()) } else { Err(format!("{key} decrypted to the wrong plaintext")) }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "a count of uses is far below 2^52")]
+#[expect(clippy::cast_precision_loss, reason = "the counts are far below 2^52")]
 fn float(count: usize) -> f64 {
     count as f64
 }

@@ -39,7 +39,7 @@ async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
         await_kek_everywhere(&cluster, 1).await;
     }
     for node in cluster.status().await.nodes {
-        println!("{}: {}", node.name, node.hsm.expect("it says what its slot is").profile);
+        println!("{}: {}", node.name, node.hsm.expect("the HSM status is reported").profile);
     }
 
     // Each node in turn becomes leader, decrypts with the keys that earlier leaders created, adds
@@ -72,7 +72,7 @@ async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
 
 async fn create_and_encrypt(client: &Client, key: &str) -> Vec<u8> {
     let create = CreateKey { name: key.to_owned(), ..CreateKey::default() };
-    client.create_key(&create).await.expect("made");
+    client.create_key(&create).await.expect("created");
     let item = Encrypt {
         plaintext: key.as_bytes().to_vec().into(),
         aad: Vec::new().into(),
@@ -135,7 +135,7 @@ fn kryoptic(folder: &Path, module: &Path) -> NodeFiles {
 #[test]
 #[ignore = "started by the test above as a child process"]
 fn make_a_kryoptic_token() {
-    let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("{name} is set"));
+    let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("{name} must be set"));
     let pin = AuthPin::new(variable("TOKEN_PIN").into_boxed_str());
     let library = Pkcs11::new(variable("TOKEN_MODULE")).expect("a PKCS#11 library");
     library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)).expect("initialised");

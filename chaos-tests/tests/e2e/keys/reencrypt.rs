@@ -28,7 +28,7 @@ async fn reencrypt_leaves_nothing_under_a_compromised_version() {
     let typed = async |words: &str, code| run_cli(&cluster, folder, words, code).await;
     let plain: Vec<u8> = (0..=250).cycle().take(200_000).collect();
     fs::write(folder.join("plain"), &plain).expect("written");
-    fs::create_dir(folder.join("store")).expect("made");
+    fs::create_dir(folder.join("store")).expect("created");
     typed("key create orders", 0).await;
     typed("encrypt -k orders plain --out store/sealed", 0).await;
     let rows = folder.join("store/rows.jsonl");
@@ -39,15 +39,15 @@ async fn reencrypt_leaves_nothing_under_a_compromised_version() {
     let campaign = "reencrypt store --pointer /card --aad-pointer /id";
     let all = json!([{"key": "orders", "version": 1, "ciphertexts": ROWS + 1}]);
     assert_eq!(typed(&format!("{campaign} --dry-run"), 0).await["left"], all);
-    assert_eq!(typed(campaign, 2).await["left"], all, "nobody has accepted the compromise");
+    assert_eq!(typed(campaign, 2).await["left"], all, "--accept-compromised must be required");
     let done = typed(&format!("{campaign} --accept-compromised"), 0).await;
     assert_eq!((&done["reencrypted"], &done["left"]), (&json!(ROWS + 1), &json!([])));
     let again = typed(campaign, 0).await;
     assert_eq!((&again["current"], &again["rewritten_files"]), (&json!(ROWS + 1), &json!(0)));
 
     typed("decrypt store/sealed --out back", 0).await;
-    assert!(fs::read(folder.join("back")).expect("it is there") == plain);
-    let rows = fs::read_to_string(rows).expect("it is there");
+    assert!(fs::read(folder.join("back")).expect("the file exists") == plain);
+    let rows = fs::read_to_string(rows).expect("the file exists");
     let last = rows.split("\r\n").nth(ROWS as usize - 1).expect("the line ends are kept");
     let last: Value = serde_json::from_str(last).expect("JSON");
     let item = Decrypt {
@@ -55,7 +55,7 @@ async fn reencrypt_leaves_nothing_under_a_compromised_version() {
         aad: ROWS.to_string().into_bytes().into(),
         ..Decrypt::default()
     };
-    let opened = cluster.client().decrypt("orders", &item).await.expect("it opens");
+    let opened = cluster.client().decrypt("orders", &item).await.expect("decryption succeeds");
     assert_eq!((opened.version, rows.starts_with('\u{feff}')), (2, true));
     opened.plaintext.expose(|card| assert_eq!(card, ROWS.to_be_bytes()));
 }
@@ -72,7 +72,7 @@ async fn encrypted_rows(cluster: &DevCluster) -> String {
     let mut rows = String::from("\u{feff}");
     for ids in (1..=ROWS).collect::<Vec<_>>().chunks(wire::BATCH_MAX) {
         let batch = ids.iter().map(item).collect();
-        let made = cluster.client().encrypt_batch("orders", batch).await.expect("answered");
+        let made = cluster.client().encrypt_batch("orders", batch).await.expect("a response");
         for (id, made) in ids.iter().zip(made) {
             let row = json!({"id": id, "card": made.expect("encrypted").ciphertext});
             rows.extend([row.to_string(), "\r\n".to_owned()]);

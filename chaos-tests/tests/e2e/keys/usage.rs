@@ -102,7 +102,7 @@ async fn a_usage_limit_is_exact() {
     assert_eq!(
         post(&client, "k/encrypt", batch(3)).await,
         Err(Code::LimitReached),
-        "whole or not at all"
+        "a batch over the limit must fail entirely"
     );
     assert_eq!(post(&client, "k/encrypt?dry_run=true", batch(3)).await, Err(Code::LimitReached));
     let nobody = json!({"bits": 256, "recipient": wire::Bytes64(vec![0; 32])});
@@ -110,7 +110,7 @@ async fn a_usage_limit_is_exact() {
     let chosen = json!({"plaintext": HELLO, "version": 1});
     assert_eq!(post(&client, "k/encrypt", chosen).await, Err(Code::UnsupportedForKey));
     let left = &get(&client, "k").await.unwrap()["limits_left"];
-    assert_eq!(*left, json!({"uses": 2}), "what is refused costs nothing");
+    assert_eq!(*left, json!({"uses": 2}), "rejected requests must not count");
     let made = post(&client, "k/encrypt", batch(2)).await.unwrap();
     post(&client, "k/decrypt", json!({"ciphertext": made["results"][1]["ciphertext"]}))
         .await

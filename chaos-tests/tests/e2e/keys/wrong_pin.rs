@@ -65,15 +65,15 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
         let told = await_phase(config, AWAITING_PIN).await;
         assert!(told.contains("the PIN is wrong") && told.contains("retry-pin"), "{told}");
         assert_eq!(quirks.logins(), ["login 160"], "n{node}, after {restarts} restarts");
-        let seen = cluster.direct(node).health().await.expect("it answers");
+        let seen = cluster.direct(node).health().await.expect("the node responds");
         assert_eq!((seen.phase, seen.hsm.state), (Phase::Recovering, HsmState::Unhealthy));
 
         let probed = hsm("probe", config).await;
         assert!(probed.contains("the PIN is wrong"), "{probed}");
-        assert_eq!(quirks.logins().len(), 1, "a command presents it no more than a server");
+        assert_eq!(quirks.logins().len(), 1, "the command must not retry the wrong PIN");
         let retried = hsm("retry-pin", config).await;
         assert!(retried.contains("the PIN is wrong"), "{retried}");
-        assert_eq!(quirks.logins(), ["login 160"; 2], "once more, as an operator wished");
+        assert_eq!(quirks.logins(), ["login 160"; 2], "retry-pin must try exactly once more");
     }
     figure("restarts with a wrong PIN in the configuration, of each node", restarts);
     figure("presentations of that PIN before an operator asked for another", 1);
@@ -113,7 +113,7 @@ async fn a_new_node_waits_for_the_right_pin_of_each_kind_of_token() {
 }
 
 fn pin_file(cluster: &DevCluster, node: usize) -> PathBuf {
-    cluster.nodes[node].hsm.as_ref().expect("a software HSM").pin_file.clone()
+    cluster.nodes[node].hsm.as_ref().expect("the node uses SoftHSM").pin_file.clone()
 }
 
 /// Runs a `strongroom hsm` subcommand that must fail, and returns its output.

@@ -32,7 +32,7 @@ fn strongroom(cluster: &DevCluster, node: usize, arguments: &[&str]) -> Output {
 fn stdout_text(output: &Output) -> String {
     let erred = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{erred}");
-    String::from_utf8(output.stdout.clone()).expect("it prints text")
+    String::from_utf8(output.stdout.clone()).expect("the output is UTF-8")
 }
 
 fn text(path: &Path) -> &str {
@@ -83,7 +83,7 @@ impl Load {
     async fn end(mut self) -> usize {
         self.stop.store(true, Ordering::Relaxed);
         while let Some(ended) = self.callers.join_next().await {
-            ended.expect("a caller ends");
+            ended.expect("the client task does not panic");
         }
         self.made()
     }
@@ -261,7 +261,7 @@ async fn scheduled_backups_work(
     until("older ones are removed", Duration::from_secs(30), || !first.exists()).await;
     let kept = made();
     assert!(kept.len() <= 2, "{kept:?}");
-    let newest = kept.last().expect("there is one");
+    let newest = kept.last().expect("at least one exists");
     let arguments = ["backup", "verify", text(newest), "--identity", text(identity)];
     stdout_text(&strongroom(cluster, node, &arguments));
 

@@ -45,7 +45,7 @@ impl BootstrapFixture {
             fs::write(&secret, "of thirty-two characters, at the least\n").expect("written");
         }
         for home in &homes {
-            let mut text = fs::read_to_string(&home.config).expect("it was made");
+            let mut text = fs::read_to_string(&home.config).expect("the file exists");
             let _ = write!(
                 text,
                 "[bootstrap]\n{}secret_file = '{}'\n{more}",
@@ -67,8 +67,8 @@ impl BootstrapFixture {
     fn wipe(&mut self, node: usize) {
         self.running[node] = None;
         let home = &self.homes[node];
-        fs::remove_dir_all(&home.data_dir).expect("it was there");
-        fs::remove_file(home.folder.join("token")).expect("it was there");
+        fs::remove_dir_all(&home.data_dir).expect("the path exists");
+        fs::remove_file(home.folder.join("token")).expect("the path exists");
     }
 
     async fn strongroom(&self, node: usize, arguments: &[&str]) -> Output {
@@ -81,7 +81,7 @@ impl BootstrapFixture {
             .ca_pem(ca)
             .token(token.trim())
             .build()
-            .expect("the addresses are good")
+            .expect("the addresses are valid")
     }
 
     /// Returns the node's certificate chain, which ends with the cluster CA.
@@ -105,7 +105,7 @@ async fn await_three_voters(client: &Client, limit: Duration) -> ClusterStatus {
             let serving = |node: &&wire::NodeStatus| node.phase == Some(Phase::Serving);
             let serve = status.nodes.iter().filter(serving).count();
             if serve == 3 && status.nodes.len() == 3 && status.survives.nodes == 1 {
-                return seen.expect("it was just seen");
+                return seen.expect("checked above");
             }
         }
         assert!(Instant::now() < give_up, "no cluster of three voters within {limit:?}: {seen:?}");
@@ -135,7 +135,7 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
     let handed = fixture.strongroom(2, &["init", "--operator-key", "-"]).await;
     assert!(handed.status.success(), "{}", output_text(&handed));
     let answer: serde_json::Value = serde_json::from_slice(&handed.stdout).expect("JSON");
-    let text = |field: &str| answer[field].as_str().expect("it is there").to_owned();
+    let text = |field: &str| answer[field].as_str().expect("the field exists").to_owned();
     let client = fixture.client(&text("token"), &text("ca"));
     for node in 0..3 {
         let health = client.pinned(node).health().await.expect("its certificate is the cluster's");
@@ -144,15 +144,15 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
     let status = await_three_voters(&client, BOOTSTRAP_TIMEOUT).await;
     figure("three voters after", format!("{} ms", begun.elapsed().as_millis()));
     let founded = status.installation.expect("the cluster was auto-bootstrapped");
-    assert!(!founded.operator_key_made, "the operator's key took the place");
-    assert_eq!(client.settings().await.expect("it answers").minting, Some(wire::Minting::Within));
+    assert!(!founded.operator_key_made, "the operator's key must replace the generated one");
+    assert_eq!(client.settings().await.expect("the node responds").minting, Some(wire::Minting::Within));
 
     // `init` cannot be repeated once the first admin token has been used.
     let again = fixture.strongroom(0, &["init", "--operator-key", &text("operator_key")]).await;
     assert!(!again.status.success());
     assert!(output_text(&again).contains("the first token was used"), "{}", output_text(&again));
     let joined = fixture.strongroom(1, &["join", "--token", "x", "--peer", "a:1"]).await;
-    assert!(joined.status.success(), "a member says who it is: {}", output_text(&joined));
+    assert!(joined.status.success(), "`join` must succeed on a member: {}", output_text(&joined));
 
     let before = status.nodes.iter().find(|node| node.name == "n2").expect("a member").id;
     fixture.wipe(1);
@@ -220,7 +220,7 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
     }
     assert_eq!(client.cluster().await.expect("two are left").nodes.len(), 2);
 
-    // Respond as to a leaked bootstrap secret: give all nodes a new one, and have an operator
+    // Rotate the bootstrap secret, as after a leak: give all nodes a new one, and have an operator
     // authorize joins with it.
     fs::write(folder.join("secret"), "another one that has thirty-two characters\n")
         .expect("written");

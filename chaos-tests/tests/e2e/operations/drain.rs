@@ -51,7 +51,7 @@ async fn a_rolling_restart_fails_no_request() {
     figure("requests failed", failed.len());
     figure("longest wait until a node may end", format!("{} ms", drained.as_millis()));
     figure("longest end of a node", format!("{} ms", ended.as_millis()));
-    assert!(asked > 100, "{asked} requests are no load");
+    assert!(asked > 100, "too little load: {asked} requests");
     assert!(failed.is_empty(), "{} requests failed twice, the first: {}", failed.len(), failed[0]);
     assert!(ended < Duration::from_secs(10), "it is killed after ten seconds: {ended:?}");
 }
@@ -88,9 +88,9 @@ async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
         StatusCode::SERVICE_UNAVAILABLE
     );
     assert_eq!(get_status(&cluster, leader, "/v1/sys/ready").await, StatusCode::OK);
-    cluster.direct(draining).cluster().await.expect("requests that come are served");
+    cluster.direct(draining).cluster().await.expect("a draining node still serves");
     cluster.restart(down).await;
-    assert!(waiting.ends().await, "it may go when the other is back");
+    assert!(waiting.ends().await, "the drain must finish once the other node is back");
 
     cluster.terminate(draining);
     cluster.await_exit(draining).await;
@@ -106,7 +106,7 @@ async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
         ended = other.ends() => { assert!(ended); false }
     };
     let (gone, mut left) = if first_went { (first, other) } else { (second, one) };
-    assert!(timeout(Duration::from_secs(3), left.ends()).await.is_err(), "two went at once");
+    assert!(timeout(Duration::from_secs(3), left.ends()).await.is_err(), "two drains finished at once");
     cluster.terminate(gone);
     cluster.restart(gone).await;
     assert!(left.ends().await);
@@ -131,7 +131,7 @@ fn drain(cluster: &DevCluster, node: usize) -> Command {
 }
 
 async fn get_status(cluster: &DevCluster, node: usize, path: &str) -> StatusCode {
-    cluster.direct(node).send(Request::get(path)).await.expect("it answers").status
+    cluster.direct(node).send(Request::get(path)).await.expect("the node responds").status
 }
 
 async fn await_settled(cluster: &DevCluster, node: usize) {
@@ -153,8 +153,8 @@ impl DrainCommand {
     fn start(cluster: &DevCluster, node: usize) -> Self {
         let mut command = drain(cluster, node);
         command.stdin(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
-        let mut child = command.spawn().expect("it starts");
-        let lines = BufReader::new(child.stderr.take().expect("it is piped")).lines();
+        let mut child = command.spawn().expect("the process starts");
+        let lines = BufReader::new(child.stderr.take().expect("the stream is piped")).lines();
         Self { child, lines, said: String::new() }
     }
 
@@ -162,8 +162,8 @@ impl DrainCommand {
     async fn begin(cluster: &DevCluster, node: usize) -> Self {
         let mut waiting = Self::start(cluster, node);
         let line =
-            timeout(WAIT_TIMEOUT, waiting.lines.next_line()).await.expect("it says something");
-        waiting.said = line.expect("it is text").unwrap_or_default();
+            timeout(WAIT_TIMEOUT, waiting.lines.next_line()).await.expect("the command prints a line");
+        waiting.said = line.expect("the output is UTF-8").unwrap_or_default();
         assert!(waiting.said.starts_with("waiting:"), "{}", waiting.said);
         waiting
     }
@@ -172,7 +172,7 @@ impl DrainCommand {
     async fn ends(&mut self) -> bool {
         timeout(3 * WAIT_TIMEOUT, self.child.wait())
             .await
-            .is_ok_and(|ended| ended.expect("it ran").success())
+            .is_ok_and(|ended| ended.expect("the process ran").success())
     }
 }
 
@@ -232,14 +232,14 @@ impl Load {
         client
             .create_key(&CreateKey { name: "load".into(), ..CreateKey::default() })
             .await
-            .expect("a key can be made");
+            .expect("the key is created");
         let plaintext: Bytes64 = b"attack at dawn".to_vec().into();
         let item = Encrypt {
             plaintext: plaintext.0.into(),
             aad: Bytes64::default(),
             ..Encrypt::default()
         };
-        let made = client.encrypt("load", &item).await.expect("it encrypts");
+        let made = client.encrypt("load", &item).await.expect("encryption succeeds");
         let opens =
             Decrypt { ciphertext: made.ciphertext, aad: Bytes64::default(), ..Decrypt::default() };
         let mut load = Self {
@@ -294,7 +294,7 @@ impl Caller {
             } else {
                 Request::usage("/v1/keys/load/decrypt").json(&opens)
             };
-            if let Err(why) = self.send_with_retry(&request.expect("it is JSON")).await {
+            if let Err(why) = self.send_with_retry(&request.expect("the body serializes")).await {
                 failed.push(why);
             }
         }

@@ -25,7 +25,7 @@ async fn nodes_join_under_load_and_lead() {
     let amount = LoadSize { keys: 20, values: size("CHAOS_VALUES", 100) };
     let mut load = Load::values(&cluster, clients(4), amount, seed);
     let ledger = load.acknowledged.clone();
-    until("values are made", Duration::from_mins(5), || ledger.size().1 >= 20).await;
+    until("encrypts succeed", Duration::from_mins(5), || ledger.size().1 >= 20).await;
 
     let mut took = Vec::new();
     for name in ["n4", "n5"] {
@@ -36,7 +36,7 @@ async fn nodes_join_under_load_and_lead() {
         await_healthy(&cluster).await;
         took.push(format!("{name}: {} ms", start.elapsed().as_millis()));
     }
-    until("values are made", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
+    until("encrypts succeed", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
     let values = ledger.values();
     let caller = load.caller(&cluster, 1000);
     for node in [3, 4] {
@@ -215,7 +215,7 @@ pub(crate) async fn approve(cluster: &DevCluster, name: &str) {
     let asked = async |typed: &str| {
         let arguments = ["cluster", "approve", name, "--operator-key", &*own];
         let (command, typed) = (cluster.cli_command(&arguments).into_std(), typed.to_owned());
-        spawn_blocking(move || run_with_input(command, &typed)).await.expect("it ends")
+        spawn_blocking(move || run_with_input(command, &typed)).await.expect("the process exits")
     };
     let (status, seen) = asked("yes").await;
     assert!(!status.success() && seen.contains("not confirmed"), "{seen}");
@@ -228,7 +228,7 @@ pub(crate) async fn approve(cluster: &DevCluster, name: &str) {
 /// under that KEK.
 pub(crate) async fn await_healthy(cluster: &DevCluster) {
     let tolerated = (cluster.nodes.len() - 1) / 2;
-    until_status(cluster, "the cluster is whole", Duration::from_mins(2), |status| {
+    until_status(cluster, "the cluster is healthy", Duration::from_mins(2), |status| {
         usize::try_from(status.survives.nodes).is_ok_and(|nodes| nodes == tolerated)
             && usize::try_from(status.kek.copies).is_ok_and(|copies| copies == cluster.nodes.len())
             && status.kek.rewrapped == status.kek.total

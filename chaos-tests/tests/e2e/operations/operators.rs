@@ -76,7 +76,7 @@ async fn operators_hand_over_and_two_of_three_admit() {
         assert_fails(&cluster, &approve(&["--operator-key", &keys[0]]), "").await;
         let signature = at("n2.alice");
         cli_stdout(&cluster, &approve(&["--operator-key", &keys[0], "--out", &signature])).await;
-        assert_eq!(cluster.status().await.nodes.len(), 1, "a signature alone admits nobody");
+        assert_eq!(cluster.status().await.nodes.len(), 1, "one signature must not admit a node");
         cli_stdout(&cluster, &approve(&["--operator-key", &keys[2], "--signature", &signature]))
             .await;
     };
@@ -97,9 +97,9 @@ async fn ca_rotation_does_not_affect_clients_with_the_bundle() {
             .attempt_timeout(Duration::from_secs(5))
             .deadline(Duration::from_secs(5))
             .build()
-            .expect("the address is good")
+            .expect("the address is valid")
     };
-    let old = fs::read_to_string(&cluster.ca).expect("the CA is a file");
+    let old = fs::read_to_string(&cluster.ca).expect("the CA file is readable");
     cli_stdout(&cluster, &["cluster", "rotate-ca", "--after", "3s"]).await;
     let bundle = cli_stdout(&cluster, &["cluster", "ca"]).await;
     assert!(bundle.starts_with(old.trim()), "the one that issues comes first");

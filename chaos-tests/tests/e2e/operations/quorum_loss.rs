@@ -24,7 +24,7 @@ async fn a_survivor_makes_a_new_cluster() {
     let mut cluster = DevCluster::start(&ClusterOptions::default()).await;
     let mut load = Load::values(&cluster, clients(4), amount, Random::seed());
     let ledger = load.acknowledged.clone();
-    until("values are made", Duration::from_mins(10), || ledger.size().1 >= amount.values).await;
+    until("encrypts succeed", Duration::from_mins(10), || ledger.size().1 >= amount.values).await;
     load.stop().await;
     cluster.await_caught_up().await;
     let before = cluster.status().await;
@@ -88,11 +88,11 @@ async fn a_survivor_makes_a_new_cluster() {
     // Watch long enough for the old nodes to contact the survivor, be rejected and try again.
     let quiet_until = Instant::now() + Duration::from_secs(6);
     while Instant::now() < quiet_until {
-        let status = cluster.direct(survivor).cluster().await.expect("it answers");
+        let status = cluster.direct(survivor).cluster().await.expect("the node responds");
         assert_eq!(status.cluster_id, whole.cluster_id);
-        assert_eq!(ids(&status), ids(&whole), "they are members");
+        assert_eq!(ids(&status), ids(&whole), "an old node rejoined");
         let led = status.leader.is_none_or(|leader| ids(&whole).contains(&leader));
-        assert!(led, "one of them leads: {status:?}");
+        assert!(led, "an old node leads: {status:?}");
         sleep(Duration::from_millis(100)).await;
     }
     for node in mine {
@@ -118,14 +118,14 @@ async fn recover(cluster: &DevCluster, node: usize, gone: &[String], key: &Path)
 /// Asserts that `recover` fails with the message `why` and leaves `node.json` unchanged.
 async fn assert_recover_fails(cluster: &DevCluster, node: usize, gone: &[String], why: &str) {
     let file = cluster.nodes[node].data_dir.join("node.json");
-    let before = std::fs::read(&file).expect("it is a member");
+    let before = std::fs::read(&file).expect("node.json exists");
     let refused = recover(cluster, node, gone, &cluster.operator_key).await;
     assert!(
         !refused.status.success() && output_text(&refused).contains(why),
         "{}",
         output_text(&refused)
     );
-    assert_eq!(std::fs::read(&file).expect("it is a member"), before);
+    assert_eq!(std::fs::read(&file).expect("node.json exists"), before);
 }
 
 async fn assert_all_decrypt(load: &Load, cluster: &DevCluster, node: usize, values: &[Value]) {
@@ -141,7 +141,7 @@ async fn assert_all_decrypt(load: &Load, cluster: &DevCluster, node: usize, valu
 async fn await_healthy(cluster: &DevCluster, ask: usize, nodes: &[usize]) -> ClusterStatus {
     let give_up = Instant::now() + Duration::from_mins(2);
     loop {
-        let status = cluster.direct(ask).cluster().await.expect("it answers");
+        let status = cluster.direct(ask).cluster().await.expect("the node responds");
         let rotated = status.succession.as_ref().is_some_and(|before| before.rotated_at.is_some());
         let copies = usize::try_from(status.kek.copies).is_ok_and(|copies| copies == nodes.len());
         if rotated
@@ -152,7 +152,7 @@ async fn await_healthy(cluster: &DevCluster, ask: usize, nodes: &[usize]) -> Clu
             crate::e2e::audit::log::assert_log_continues(&cluster.direct(ask), "recovered").await;
             return status;
         }
-        assert!(Instant::now() < give_up, "the cluster is not whole: {status:?}");
+        assert!(Instant::now() < give_up, "the cluster is not healthy: {status:?}");
         sleep(Duration::from_millis(50)).await;
     }
 }

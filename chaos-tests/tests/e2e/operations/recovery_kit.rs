@@ -23,11 +23,11 @@ async fn a_kit_is_made_drilled_and_dropped() {
     let made = cluster.run_cli(&[&make[..], &["--operator-key", &operator]].concat()).await;
     assert!(made.status.success(), "{}", output_text(&made));
 
-    let mut files: Vec<_> = fs::read_dir(&out).expect("it reads").flatten().collect();
+    let mut files: Vec<_> = fs::read_dir(&out).expect("the read succeeds").flatten().collect();
     files.sort_by_key(fs::DirEntry::file_name);
     assert_eq!(files.len(), 3);
     for file in &files {
-        let mode = file.metadata().expect("it is there").permissions().mode();
+        let mode = file.metadata().expect("the file exists").permissions().mode();
         assert_eq!(mode & 0o777, 0o600, "{file:?}");
     }
     let shares: Vec<String> = files.iter().map(|file| text(&file.path())).collect();

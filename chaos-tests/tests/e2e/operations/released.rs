@@ -171,7 +171,7 @@ async fn opens_killed(test: &str, fixture: Fixture, replay: Replay) {
     cluster.await_caught_up().await;
     assert_expectations(&cluster, kept).await;
     assert_probes(&cluster, kept, 2).await;
-    assert!(!kept.late.is_empty(), "nothing was made late");
+    assert!(!kept.late.is_empty(), "the fixture has no late ciphertexts");
     assert_eq!(count_verified(&cluster, kept, &kept.late).await, kept.late.len());
     works_in_the_newest_format(&cluster, fixture.release, kept).await;
     await_same_state(&cluster).await;
@@ -235,9 +235,9 @@ async fn opens_after_a_year(test: &str, fixture: Fixture) {
     let due: Vec<_> = kept.keys.iter().filter(is_due).collect();
     assert!(!due.is_empty(), "nothing is due");
     for key in due {
-        let name = key["name"].as_str().expect("it has a name");
+        let name = key["name"].as_str().expect("the key has a name");
         let give_up = Instant::now() + Duration::from_mins(1);
-        while cluster.client().key(name).await.expect("it is there").state != KeyState::Destroyed {
+        while cluster.client().key(name).await.expect("the key exists").state != KeyState::Destroyed {
             assert!(Instant::now() < give_up, "{name} is not destroyed");
             sleep(Duration::from_millis(50)).await;
         }
@@ -382,7 +382,7 @@ async fn kit_opens(cluster: &DevCluster) {
     succeeded(cluster.run_cli(&["decrypt", text(&sealed), "--out", text(&out)]).await);
     let same =
         fs::read(out).expect("written") == fs::read(cluster.data().join(plain)).expect("kept");
-    assert!(same, "the envelope file opens as other bytes");
+    assert!(same, "the file decrypted to the wrong plaintext");
 }
 
 /// Joins a node with a stored join token and, if it needs approval, with a stored operator key.
@@ -390,8 +390,8 @@ async fn a_node_joins(cluster: &DevCluster, name: &str, token: &str, approved: b
     let newcomer = cluster.start_joining_node(name).await;
     let approve = async {
         let give_up = Instant::now() + Duration::from_mins(1);
-        while approved && cluster.client().joins().await.expect("it answers").is_empty() {
-            assert!(Instant::now() < give_up, "nobody asks to be let in");
+        while approved && cluster.client().joins().await.expect("the node responds").is_empty() {
+            assert!(Instant::now() < give_up, "no join request arrived");
             sleep(Duration::from_millis(50)).await;
         }
         if approved {

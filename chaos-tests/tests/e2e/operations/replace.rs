@@ -50,7 +50,7 @@ async fn a_destroyed_hsm_is_replaced_by_one_command() {
     for kept in [format!("node.json.before-node-{old}"), format!("replica.before-node-{old}")] {
         assert!(data_dir.join(&kept).exists(), "{kept} is put aside, not deleted");
     }
-    until("the values are made", Duration::from_mins(10), || ledger.size().1 >= amount.values)
+    until("encrypts succeed", Duration::from_mins(10), || ledger.size().1 >= amount.values)
         .await;
     cluster.make_leader(node).await;
     load.stop().await;
@@ -164,5 +164,5 @@ async fn await_phase(cluster: &DevCluster, node: usize, phase: &str) {
 }
 
 fn empty(data_dir: &Path) {
-    fs::remove_dir_all(data_dir).expect("it is there");
+    fs::remove_dir_all(data_dir).expect("the file exists");
 }

@@ -56,7 +56,7 @@ impl KeyLoad {
                         aad: Bytes64::default(),
                         ..Encrypt::default()
                     };
-                    let made_of = client.encrypt(&name, &item).await.expect("it encrypts");
+                    let made_of = client.encrypt(&name, &item).await.expect("encryption succeeds");
                     values.insert(name, made_of.ciphertext.0);
                     made.fetch_add(1, Ordering::Relaxed);
                 }
@@ -74,7 +74,7 @@ impl KeyLoad {
         self.stop.store(early, Ordering::Relaxed);
         let mut all = BTreeMap::new();
         while let Some(values) = self.callers.join_next().await {
-            all.extend(values.expect("a caller ends"));
+            all.extend(values.expect("the client task does not panic"));
         }
         all
     }
@@ -106,7 +106,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
 
     let cluster = DevCluster::start(&ClusterOptions::default()).await;
     let client = cluster.client_with(Duration::from_secs(20));
-    fs::copy(&cluster.operator_key, &operator).expect("operators keep their own");
+    fs::copy(&cluster.operator_key, &operator).expect("the key is copied");
     let ok = async |arguments: &[&str]| succeeded(&cluster.run_cli(arguments).await);
     ok(&[
         "recovery-kit",
@@ -239,7 +239,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         assert!(Instant::now() < give_up, "{error}");
         sleep(Duration::from_millis(50)).await;
     }
-    assert!(reach(old_token).cluster().await.is_err(), "a token of the old cluster is good");
+    assert!(reach(old_token).cluster().await.is_err(), "a token of the old cluster still works");
 
     for (name, state) in [
         ("key-0", KeyState::Disabled),
@@ -247,7 +247,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         ("key-2", KeyState::Disabled),
         ("key-3", KeyState::Destroyed),
     ] {
-        assert_eq!(client.key(name).await.expect("it is there").state, state, "{name}");
+        assert_eq!(client.key(name).await.expect("the key exists").state, state, "{name}");
         values.remove(name);
     }
     let began = Instant::now();
@@ -265,7 +265,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     }
     let give_up = Instant::now() + Duration::from_mins(10);
     loop {
-        let status = client.cluster().await.expect("it answers");
+        let status = client.cluster().await.expect("the node responds");
         let rotated = status.succession.as_ref().is_some_and(|before| before.rotated_at.is_some());
         let whole = status.kek.copies == 3 && status.kek.rewrapped == status.kek.total;
         if rotated && whole && status.survives.nodes == 1 {
@@ -278,7 +278,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     crate::e2e::audit::log::assert_log_continues(&client, "restored").await;
     assert_eq!(decrypt_all(&client, &values).await, values.len());
     for name in values.keys().take(100).chain([&"key-0".to_owned()]) {
-        assert_eq!(client.key(name).await.expect("it is there").primary_version, 2, "{name}");
+        assert_eq!(client.key(name).await.expect("the key exists").primary_version, 2, "{name}");
     }
 }
 
@@ -325,7 +325,7 @@ fn shares(kit: &Path) -> Vec<PathBuf> {
 
 async fn await_destroyed(client: &Client, name: &str) {
     let give_up = Instant::now() + Duration::from_mins(1);
-    while client.key(name).await.expect("it is there").state != KeyState::Destroyed {
+    while client.key(name).await.expect("the key exists").state != KeyState::Destroyed {
         assert!(Instant::now() < give_up, "{name} is not destroyed");
         sleep(Duration::from_millis(50)).await;
     }
@@ -355,7 +355,7 @@ async fn decrypt_all(client: &Client, values: &BTreeMap<String, Vec<u8>>) -> usi
     }
     let mut opened = 0;
     while let Some(one) = callers.join_next().await {
-        opened += one.expect("a caller ends");
+        opened += one.expect("the client task does not panic");
     }
     opened
 }

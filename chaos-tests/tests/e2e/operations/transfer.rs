@@ -18,7 +18,7 @@ async fn a_planned_transfer_fails_no_request() {
     let amount = LoadSize { keys: 20, values: 1_000 };
     let mut load = Load::values(&cluster, clients(8), amount, seed);
     let ledger = load.acknowledged.clone();
-    until("values are made", Duration::from_mins(1), || ledger.size().1 > 20).await;
+    until("encrypts succeed", Duration::from_mins(1), || ledger.size().1 > 20).await;
 
     for transfer in 0..transfers {
         let before = cluster.leader().await;

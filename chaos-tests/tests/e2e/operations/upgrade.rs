@@ -58,7 +58,7 @@ async fn upgrade_and_back(release: Release) {
             format_5_is_rejected(&cluster).await;
             await_same_state(&cluster).await;
             let now = cluster.status().await.format;
-            assert_eq!(now, format, "there is no way back for the old nodes");
+            assert_eq!(now, format, "the state format must not change while old nodes remain");
         }
     }
     for node in 0..cluster.nodes.len() {
@@ -99,7 +99,7 @@ async fn upgrade_and_back(release: Release) {
     let newest = cluster.status().await.format;
     figure("format of the state, before and after", format!("{format}, {newest}"));
     check_history("upgrade", seed, &load.recorder.history());
-    assert_eq!(lost, 0, "what was acknowledged must outlive an upgrade");
+    assert_eq!(lost, 0, "acknowledged data must survive an upgrade");
     assert!(done.failed.is_empty(), "failed twice: {:?}", &done.failed[..done.failed.len().min(5)]);
     assert!(done.requests > 0 && !done.keys.is_empty() && !done.values.is_empty());
 }
@@ -119,7 +119,7 @@ async fn restart_with(
     cluster.restart(node).await;
     work.away.store(usize::MAX, Ordering::Relaxed);
     let limit = Duration::from_mins(1);
-    until_status(cluster, "a node may be lost", limit, |status| status.survives.nodes == 1).await;
+    until_status(cluster, "one failure is tolerated", limit, |status| status.survives.nodes == 1).await;
 }
 
 async fn format_4_is_rejected(cluster: &DevCluster) {
@@ -288,7 +288,7 @@ impl LoadClient {
         self.done.repeated += 1;
         let away = self.away.load(Ordering::Relaxed);
         let mut others = (1..self.nodes).map(|next| (node + next) % self.nodes);
-        let other = others.find(|other| *other != away).expect("one of two is there");
+        let other = others.find(|other| *other != away).expect("another node is running");
         let second = self.attempt(other, &request).await;
         // `already_exists` on a retry means that the first attempt succeeded but its response was
         // lost.

@@ -116,24 +116,24 @@ async fn votes_depose_no_leader(cluster: &DevCluster, faulty: &FaultyMember) {
         let log = cluster.nodes[node].config.with_file_name("server.log");
         let is_named = || fs::read_to_string(&log).unwrap().contains(&format!("term {}", u64::MAX));
         until("the term is named in the log", WAIT_TIMEOUT, is_named).await;
-        faulty.send(node, Channel::Raft, faulty.vote(term + 100)).await.expect("it is answered");
+        faulty.send(node, Channel::Raft, faulty.vote(term + 100)).await.expect("the node responds");
     }
     assert_writable(cluster, "after-votes").await;
     assert!(cluster.status().await.term < term + 100, "a vote was given under the leader's lease");
 }
 
 async fn a_false_rollback_claim_stops_no_node(cluster: &mut DevCluster, faulty: &FaultyMember) {
-    faulty.send(1, Channel::Raft, faulty.claim_past_vote(1000)).await.expect("it is answered");
-    cluster.direct(1).with_deadline(WAIT_TIMEOUT).health().await.expect("it runs");
+    faulty.send(1, Channel::Raft, faulty.claim_past_vote(1000)).await.expect("the node responds");
+    cluster.direct(1).with_deadline(WAIT_TIMEOUT).health().await.expect("the process runs");
     let is_over = |status: &wire::ClusterStatus| status.term > 1000 && status.survives.nodes == 1;
-    until_status(cluster, "the doubt ends by itself", WAIT_TIMEOUT, is_over).await;
+    until_status(cluster, "the fenced node resyncs", WAIT_TIMEOUT, is_over).await;
 
     // Repeat the false claim with the faulty member offline. The fenced node cannot resync without
     // a quorum, so an operator must unfence it.
     cluster.make_leader(0).await;
     cluster.kill(FAULTY);
     cluster.await_exit(FAULTY).await;
-    faulty.send(1, Channel::Raft, faulty.claim_past_vote(2000)).await.expect("it is answered");
+    faulty.send(1, Channel::Raft, faulty.claim_past_vote(2000)).await.expect("the node responds");
     let (named, give_up) =
         (format!("node {} says that this node has lost", faulty.id), Instant::now() + WAIT_TIMEOUT);
     loop {
@@ -147,7 +147,7 @@ async fn a_false_rollback_claim_stops_no_node(cluster: &mut DevCluster, faulty: 
     let ended = output_text(&cluster.run_cli(&["end-doubt", "--config", &config]).await);
     assert!(ended.contains("votes again"), "{ended}");
     assert_writable(cluster, "after-reminders").await;
-    assert!(cluster.status().await.term > 2000, "it voted in a term that it was told of");
+    assert!(cluster.status().await.term > 2000, "the term must exceed the claimed vote");
 }
 
 async fn a_removed_member_stays_out(cluster: &mut DevCluster, faulty: &FaultyMember) {
@@ -171,11 +171,11 @@ async fn a_removed_member_stays_out(cluster: &mut DevCluster, faulty: &FaultyMem
             assert!(expected.iter().any(|text| heard.contains(text)), "{copies}: {heard}");
             assert!(
                 faulty.send(node, Channel::Raft, faulty.vote(1)).await.is_err(),
-                "it is a member again"
+                "the removed member was accepted"
             );
             sent += 1;
         }
-        assert!(started.elapsed() < WAIT_TIMEOUT * 2, "the removed node goes on");
+        assert!(started.elapsed() < WAIT_TIMEOUT * 2, "the removed node did not exit");
         sleep(Duration::from_millis(10)).await;
     }
     assert!(started.elapsed() > long_wait(10));

@@ -22,7 +22,7 @@ async fn the_kek_is_locked_into_every_token() {
     let plan = ClusterOptions { hsm: Hsm::SoftHsm, ..ClusterOptions::default() };
     let cluster = DevCluster::start(&plan).await;
     for node in &cluster.nodes {
-        let hsm = node.hsm.as_ref().expect("a software HSM");
+        let hsm = node.hsm.as_ref().expect("the node uses SoftHSM");
         run_with_token(hsm, &test_path(module_path!(), "look_into_a_token"), &[]);
     }
     figure("tokens looked into", cluster.nodes.len());
@@ -44,14 +44,14 @@ pub(crate) fn run_with_token(hsm: &SoftHsm, test: &str, files: &[(&str, &Path)])
     let erred = String::from_utf8_lossy(&asked.stderr);
     let label = &hsm.token_label;
     assert!(asked.status.success(), "{label}:\n{said}\n{erred}");
-    assert!(said.contains("1 passed"), "{label}: nothing was looked at: {said}");
+    assert!(said.contains("1 passed"), "{label}: the child test did not run: {said}");
     said
 }
 
 /// Logs in to the PKCS#11 token named by the `TOKEN_*` environment variables. The returned library
 /// must outlive the session.
 pub(crate) fn log_in() -> (Pkcs11, Session) {
-    let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("{name} is set"));
+    let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("{name} must be set"));
     let library = Pkcs11::new(variable("TOKEN_MODULE")).expect("a PKCS#11 library");
     library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)).expect("initialised");
     let label = variable("TOKEN_LABEL");
@@ -120,7 +120,7 @@ fn assert_locked_down(session: &Session, kek: ObjectHandle) {
     assert!(session.encrypt(&Mechanism::AesEcb, kek, &[0; 16]).is_err(), "ECB works");
     assert!(session.decrypt(&Mechanism::AesEcb, kek, &[0; 16]).is_err(), "ECB works backwards");
 
-    // Generate a session key, to try wrapping the KEK with it and it with the KEK.
+    // Generate a session key, to check that the KEK can neither be wrapped nor wrap another key.
     let ours = session
         .generate_key(
             &Mechanism::AesKeyGen,

@@ -41,7 +41,7 @@ async fn keys_are_erased_from_memory() {
     let hits = find_keys(&cluster, leader, &keys);
     for (number, key) in made.iter().enumerate() {
         let of_key: Vec<_> = hits.iter().filter(|hit| hit.pattern == number).collect();
-        assert!(of_key.iter().any(|hit| hit.guarded), "{} is not in the vault", key.name);
+        assert!(of_key.iter().any(|hit| hit.guarded), "{} is not in locked memory", key.name);
     }
     let stray = hits.iter().filter(|hit| !hit.guarded).count();
     figure("keys found in the leader's memory, all of them in the vault", keys.len());
@@ -64,7 +64,7 @@ async fn keys_are_erased_from_memory() {
     let patient = cluster.direct(leader);
     for key in &made[3..] {
         let mut patience = Duration::ZERO;
-        while patient.key(&key.name).await.expect("it is shown").state == KeyState::Enabled {
+        while patient.key(&key.name).await.expect("the key exists").state == KeyState::Enabled {
             patience += Duration::from_micros(100);
             let began = Instant::now();
             // Busy-wait, because Tokio's timers have only millisecond resolution.
@@ -100,7 +100,7 @@ async fn keys_are_erased_from_memory() {
     let planted = cluster.nodes[next].config.to_string_lossy().into_owned().into_bytes();
     let mut wanted = keys.clone();
     wanted.push(planted);
-    let hits = search(process_id, &wanted).expect("it reads");
+    let hits = search(process_id, &wanted).expect("the read succeeds");
     end.release();
     let (canaries, found): (Vec<_>, Vec<_>) = hits.iter().partition(|hit| hit.pattern == count);
     assert!(!canaries.is_empty(), "the search missed the canary");

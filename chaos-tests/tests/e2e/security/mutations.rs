@@ -58,7 +58,7 @@ async fn no_mutation_harms_a_node() {
         .with_deadline(WAIT_TIMEOUT)
         .create_key(&create("after"))
         .await
-        .expect("it serves");
+        .expect("the cluster serves");
     for node in 0..3 {
         assert!(cluster.is_running(node));
         assert_eq!(metric(&cluster, node, "strongroom_panics_total").await, Some(0));
@@ -72,8 +72,8 @@ async fn no_mutation_harms_a_node() {
 /// Returns valid messages to mutate for a peer channel, or for HTTP if the channel is `None`.
 fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Channel>) -> Vec<Vec<u8>> {
     let (token, at) = (&cluster.token, Some((1_u64, 3_u64)));
-    // Name another node as leader, because Raft trusts a member that claims to be elected, which is
-    // outside the threat model.
+    // Append messages name a different node as leader. Raft trusts a member that claims to be the
+    // leader itself, and that attack is outside the threat model.
     let (own, leader) = ((1_u64, Some(faulty.id), false), (1_u64, Some(1_u64 << 40), true));
     match lane {
         None => [

@@ -57,7 +57,7 @@ async fn a_revoked_token_is_refused_by_every_node(cluster: &DevCluster) {
     let client = client.ca_file(&cluster.ca).unwrap().token(made.token);
     let client = client.build().unwrap();
     for node in 0..3 {
-        client.pinned(node).settings().await.expect("it is served");
+        client.pinned(node).settings().await.expect("the request succeeds");
     }
     assert!(cluster.run_cli(&["token", "revoke", "brief"]).await.status.success());
     for node in 0..3 {
@@ -94,7 +94,7 @@ async fn a_name_is_proved_or_allowed(cluster: &mut DevCluster) {
     assert!(allowed.status.success(), "{}", output_text(&allowed));
     let give_up = Instant::now() + WAIT_TIMEOUT;
     while !is_certified().await {
-        assert!(Instant::now() < give_up, "the name does not come");
+        assert!(Instant::now() < give_up, "the certificate still lacks the name");
         sleep(Duration::from_millis(50)).await;
     }
     assert_eq!(cluster.status().await.nodes[2].warnings, [""; 0]);

@@ -44,7 +44,7 @@ async fn no_secret_is_written_down() {
     }
     let request = DataKeyRequest { bits: 256, aad: Bytes64::default(), wrapped_only: false };
     let data_key = client.data_key(name, &request).await.expect("a data key");
-    let data_key = data_key.plaintext.expect("asked for").expose(<[u8]>::to_vec);
+    let data_key = data_key.plaintext.expect("the plaintext was requested").expose(<[u8]>::to_vec);
     client.snapshot().await.expect("a snapshot, which is a file as well");
 
     let pin = fs::read(cluster.folder().join("data/n1/pin")).expect("dev writes it");
@@ -106,7 +106,7 @@ async fn no_key_is_written_down_or_sent() {
     let keys = extract_keys(&cluster, &lineage, &made);
     assert_eq!(keys.len(), made.len() + 4, "every version of every key was learned");
     let places = || {
-        let wires = [cluster.proxy.as_ref().expect("a taped wire"), &api];
+        let wires = [cluster.proxy.as_ref().expect("the proxy is enabled"), &api];
         let taped = wires.into_iter().flat_map(PeerProxy::recordings);
         let mut places = files(cluster.folder());
         places.extend(taped.map(|bytes| SearchTarget::new("a connection", bytes)));
@@ -162,10 +162,10 @@ async fn recorded_api(cluster: &DevCluster) -> (PeerProxy, Client, Vec<String>) 
     let addresses: Vec<_> = routes.iter().map(|route| route.advertised.to_string()).collect();
     let client = Client::builder(addresses.clone())
         .ca_file(&cluster.ca)
-        .expect("the CA is a file")
+        .expect("the CA file is readable")
         .token(cluster.token.clone())
         .build()
-        .expect("the addresses are good");
+        .expect("the addresses are valid");
     (api, client, addresses)
 }
 
@@ -226,7 +226,7 @@ pub(crate) fn extract_keys(
     }
     // Work on a copy of the HSM token, because the node is still using the original.
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let mut hsm = cluster.nodes[0].hsm.clone().expect("a software HSM");
+    let mut hsm = cluster.nodes[0].hsm.clone().expect("the node uses SoftHSM");
     let tokens = folder.path().join("tokens");
     copy(&hsm.tokens_dir, &tokens);
     hsm.softhsm2_conf = folder.path().join("softhsm2.conf");
@@ -340,7 +340,7 @@ fn files(folder: &Path) -> Vec<SearchTarget> {
 }
 
 fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("a folder can be made");
+    fs::create_dir_all(to).expect("the directory is created");
     for entry in fs::read_dir(from).expect("a folder").flatten() {
         let target: PathBuf = to.join(entry.file_name());
         if entry.path().is_dir() {

@@ -249,7 +249,7 @@ pub(crate) fn uid(subject: &str) -> String {
         ("service", name) => format!(r#"Service::"{name}""#),
         ("machine", id) => format!(r#"Service::"machine/{id}""#),
         ("group", name) => format!(r#"Group::"{name}""#),
-        (kind, _) => panic!("no subject is a {kind}"),
+        (kind, _) => panic!("unknown subject kind {kind}"),
     }
 }
 

@@ -23,7 +23,7 @@ use crate::e2e::support::{test_path, until};
 
 const MAX_DURATION: Duration = Duration::from_mins(10);
 const STREAMS: u32 = 250;
-const READY_MESSAGE: &str = "every stranger has come";
+const READY_MESSAGE: &str = "all flood clients are connected";
 
 /// The behaviour of a flooding client. It reconnects whenever its connection is closed.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
@@ -45,11 +45,11 @@ impl Flood {
         let mut command = Command::new(std::env::current_exe().expect("a test has a path"));
         command.args(["--exact", &test_path(module_path!(), "flood"), "--ignored", "--nocapture"]);
         command.env("FLOOD", serde_json::to_string(clients).unwrap()).env("FLOOD_CA", ca);
-        Self(command.stdout(Stdio::piped()).kill_on_drop(true).spawn().expect("it starts"))
+        Self(command.stdout(Stdio::piped()).kill_on_drop(true).spawn().expect("the process starts"))
     }
 
     pub(crate) async fn await_connected(&mut self) {
-        let mut lines = BufReader::new(self.0.stdout.as_mut().expect("it is piped")).lines();
+        let mut lines = BufReader::new(self.0.stdout.as_mut().expect("the stream is piped")).lines();
         while !lines
             .next_line()
             .await

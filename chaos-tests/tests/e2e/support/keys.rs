@@ -108,7 +108,7 @@ pub(crate) async fn protect(client: &Client, key: &Value) -> Result<KeyOutput, C
             ("derive", body, ("derived", made["derived"].clone()))
         }
     };
-    assert!(!expected.1.is_null(), "{name} answered nothing");
+    assert!(!expected.1.is_null(), "{name}: the response lacks the expected field");
     Ok(KeyOutput { call, body, expected })
 }
 

@@ -17,7 +17,8 @@ impl TileReader for Folder {
         8
     }
 
-    /// The crate's paths are those of the Go checksum database, with the height in them.
+    /// Reads tiles from the export. `tlog_tiles` puts the tile height in its paths, as the Go
+    /// checksum database does, so that part is removed.
     fn read_tiles(&self, tiles: &[Tile]) -> Result<Vec<Vec<u8>>, Error> {
         Ok(tiles
             .iter()
@@ -52,7 +53,8 @@ fn main() {
         (exported, exported_root),
         (leaves.len() as u64, tree_hash(exported, &tiles).unwrap())
     );
-    // Its reader does not authenticate every tile by itself.
+    // Check an inclusion proof for every leaf, because `TileHashReader` does not authenticate every
+    // tile by itself.
     for (index, leaf) in (0..).zip(&leaves) {
         check_record(&prove_record(size, index, &tiles).unwrap(), size, root, index, *leaf)
             .unwrap();

@@ -47,7 +47,7 @@ pub(super) async fn install_released(
         "kubectl -n {NAMESPACE} create secret generic strongroom-pin --from-literal=pin=a-pin-of-this-test"
     );
     expect_stdout(&kube.run_script(&pin).await);
-    kube.helm(&released.chart, &json!({})).await.expect("it installs");
+    kube.helm(&released.chart, &json!({})).await.expect("the chart installs");
     for pod in 0..3 {
         let give_up = Instant::now() + INSTALL_TIMEOUT;
         while released_phase(kube, pod).await != "uninitialised" {

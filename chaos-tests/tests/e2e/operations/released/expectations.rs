@@ -98,7 +98,7 @@ pub(super) fn stored(release: Release, name: &str) -> PathBuf {
 impl Expectations {
     pub(super) fn read(release: Release, name: &str) -> Self {
         let text = fs::read_to_string(stored(release, name)).expect("it is part of the checkout");
-        serde_json::from_str(&text).expect("it says what must be true")
+        serde_json::from_str(&text).expect("the expectations file is valid")
     }
 }
 
@@ -107,7 +107,7 @@ impl Expectations {
 pub(super) async fn assert_expectations(cluster: &DevCluster, kept: &Expectations) {
     let shown = |path: &str| {
         let (client, path) = (cluster.client(), path.to_owned());
-        async move { client.call::<Value>(Request::get(path)).await.expect("it answers").value }
+        async move { client.call::<Value>(Request::get(path)).await.expect("the node responds").value }
     };
     let same = |what: &str, kept: &Value, shown: &Value| {
         for (field, value) in kept.as_object().expect("an object") {
@@ -115,7 +115,7 @@ pub(super) async fn assert_expectations(cluster: &DevCluster, kept: &Expectation
         }
     };
     for key in &kept.keys {
-        let name = key["name"].as_str().expect("it has a name");
+        let name = key["name"].as_str().expect("the key has a name");
         let (mut key, now) = (key.clone(), shown(&format!("/v1/keys/{name}")).await);
         // The switch to state format 4 rotates each AES-128 key once, so allow exactly one extra
         // version.
@@ -182,7 +182,7 @@ async fn assert_token_roles(cluster: &DevCluster, kept: &Expectations) {
         for (allowed, path, body) in &tries {
             let request = Request::usage(*path).query("dry_run", true);
             let request = request.raw("application/json", *body);
-            let answered = client.send(request).await.expect("it answers");
+            let answered = client.send(request).await.expect("the node responds");
             let refused = answered.problem().map(|problem| problem.code);
             let expected = (*allowed != token).then_some(Code::Forbidden);
             assert_eq!(refused, expected, "{path} by the {who}");
@@ -197,8 +197,8 @@ async fn assert_token_roles(cluster: &DevCluster, kept: &Expectations) {
 
 fn client_with(cluster: &DevCluster, token: &str) -> Client {
     let addresses = cluster.nodes.iter().map(|node| node.address.clone());
-    let builder = Client::builder(addresses).ca_file(&cluster.ca).expect("the CA is a file");
-    builder.token(token).build().expect("the addresses are good")
+    let builder = Client::builder(addresses).ca_file(&cluster.ca).expect("the CA file is readable");
+    builder.token(token).build().expect("the addresses are valid")
 }
 
 /// Decrypts the stored ciphertexts across all nodes, and returns how many gave the expected

@@ -98,7 +98,7 @@ async fn write_without_a_quorum(cluster: &mut DevCluster, leader: usize) -> Vec<
         callers.spawn(async move {
             let key = CreateKey { name, ..CreateKey::default() };
             let answer = client.create_key(&key).await;
-            assert!(!answer.is_err_and(|error| error.is_definite()), "it may have been done");
+            assert!(!answer.is_err_and(|error| error.is_definite()), "the write must not fail definitely");
         });
     }
     callers.join_all().await;
@@ -121,7 +121,7 @@ async fn make(client: &Client, name: &str, number: usize) {
         deletion_protection: Some(number % 7 == 5),
         ..CreateKey::default()
     };
-    client.create_key(&key).await.expect("made");
+    client.create_key(&key).await.expect("created");
 }
 
 async fn value(client: &Client, key: &str, plaintext: &[u8]) -> [String; 4] {
@@ -147,7 +147,7 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
             .env("STRONGROOM_TOKEN", &cluster.token)
             .env("STRONGROOM_CACERT", &cluster.ca)
             .output();
-        succeeded(output.expect("it runs"))
+        succeeded(output.expect("the process runs"))
     };
     let at_once = SettingsPatch {
         min_destruction_after: Patch::Set(Span::from_millis(0)),
@@ -175,7 +175,7 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
         .await
         .expect("scheduled");
     client.disable_version("key-8", 1).await.expect("disabled");
-    while client.key("key-2").await.expect("it is there").state != KeyState::Destroyed {
+    while client.key("key-2").await.expect("the key exists").state != KeyState::Destroyed {
         sleep(Duration::from_millis(50)).await;
     }
 
@@ -204,7 +204,7 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
     typed(&[&sign[..], &[&operator]].concat());
     typed(&[&sign[..], &[&second]].concat());
     typed(&["cluster", "operators", "rotate", "--change", &change]);
-    fs::rename(&second, &operator).expect("it takes the other's place");
+    fs::rename(&second, &operator).expect("the key is replaced");
     fs::remove_file(change).expect("it was written");
     typed(&["cluster", "rotate-kek", "--wait"]);
     typed(&["cluster", "rotate-ca", "--after", "24h"]);
@@ -220,13 +220,13 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
     let granted = read(&typed(&[&token[..], &grant].concat()));
 
     let shown = async |path: &str| {
-        client.call::<Value>(Request::get(path)).await.expect("it answers").value
+        client.call::<Value>(Request::get(path)).await.expect("the node responds").value
     };
     let mut keys = Vec::new();
     for key in client.all_keys(&ListKeys::default()).await.expect("keys") {
         keys.push(shown(&format!("/v1/keys/{}", key.name)).await);
     }
-    let status = client.cluster().await.expect("it answers");
+    let status = client.cluster().await.expect("the node responds");
     json!({
         "values": values,
         "wrong_state": ["key-1", "key-2", "key-3"],

@@ -67,7 +67,7 @@ async fn exposed_keys_fail_the_check_until_their_owners_decide() {
         run_cli(&cluster, command, 0);
         assert_eq!(names(&cluster.status().await.exposed_keys), PINNED[resolved..], "{command}");
     }
-    until_status(&cluster, "a node may be lost", LIMIT, |it| it.survives.nodes > 0).await;
+    until_status(&cluster, "one failure is tolerated", LIMIT, |it| it.survives.nodes > 0).await;
     assert!(!run_cli(&cluster, "status --check", 0).contains("their owners"));
     eventually("the alert ends", async || gauge().await == Some(0)).await;
     assert!(run_cli(&cluster, "audit search --action update_key -o json", 0).contains("accepted"));
