@@ -129,8 +129,8 @@ impl fmt::Display for ConfigError {
 
 /// Lets commands, whose errors are plain messages, use `?` on configuration errors.
 impl From<ConfigError> for String {
-    fn from(wrong: ConfigError) -> Self {
-        wrong.to_string()
+    fn from(error: ConfigError) -> Self {
+        error.to_string()
     }
 }
 
@@ -152,7 +152,7 @@ impl Config {
             tracing::warn!(
                 key,
                 read_as,
-                "this is a long time: `M` is read as months, minutes are `m`"
+                "this duration is unusually long: `M` is read as months, minutes are `m`"
             );
         }
         if self.api_proxies.trusts_everybody() {

@@ -55,7 +55,7 @@ mod tests {
             fs::remove_file(&copy).unwrap();
             fs::write(&copy, "another program").unwrap();
             let error = execute(&BTreeMap::from([(AGAIN.to_owned(), String::new())]));
-            panic!("it does not start again: {error}");
+            panic!("re-executing failed: {error}");
         }
         let folder = tempfile::tempdir().unwrap();
         let copy = folder.path().join("program");

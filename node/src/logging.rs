@@ -173,7 +173,7 @@ fn misspelt(level: &str) -> Option<&str> {
     parts.find(|part| !part.contains(['=', '[']) && part.parse::<LevelFilter>().is_err())
 }
 
-/// Clones write to the same file.
+/// A handle to the log file, which can be reopened after log rotation. Clones share the file.
 #[derive(Clone)]
 struct LogFile {
     path: PathBuf,
@@ -184,7 +184,7 @@ struct OpenFile {
     file: File,
     /// Whether a failed write left the last line incomplete.
     has_partial_line: bool,
-    /// Why the last line was lost.
+    /// The error from writing the most recent log line, if that failed.
     write_error: Option<String>,
     /// Why the last attempt to reopen the file failed.
     reopen_error: Option<String>,

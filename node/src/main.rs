@@ -126,7 +126,7 @@ mod tests {
         for (path, command) in commands(&program(), "") {
             let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
             for example in text.lines().filter_map(|line| line.strip_prefix("  ")) {
-                assert!(example.starts_with(&path), "`{example}` is no example of `{path}`");
+                assert!(example.starts_with(&path), "the example `{example}` must start with `{path}`");
                 let typed = example.split_whitespace();
                 let typed = typed.take_while(|word| !["<", ">", "|"].contains(word));
                 if let Err(error) = program().try_get_matches_from(typed) {
@@ -153,7 +153,7 @@ mod tests {
         for (path, _) in commands(&program(), "") {
             let page = directory.path().join(path.replace(' ', "-") + ".1");
             let text = std::fs::read_to_string(&page).unwrap_or_default();
-            assert!(text.contains(".SH NAME"), "{} is no man page", page.display());
+            assert!(text.contains(".SH NAME"), "{} is not a man page", page.display());
         }
     }
 }

@@ -74,7 +74,7 @@ mod tests {
         };
         assert!(
             described == manual,
-            "docs/reference/metrics.md lacks\n{}and has wrongly\n{}",
+            "docs/reference/metrics.md is missing these rows:\n{}and has these outdated rows:\n{}",
             lines(&described, &manual),
             lines(&manual, &described)
         );

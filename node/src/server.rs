@@ -139,7 +139,7 @@ async fn serve_as_member(
         StopReason::Requested | StopReason::Replaced | StopReason::RemovedPermanently(_) => {}
         StopReason::Removed => {
             node.dir.leave(&local)?;
-            info!(node = %local.node, "this node was removed: its data is put aside, and it joins anew");
+            info!(node = %local.node, "this node was removed: its data was moved aside, and it will join again");
         }
         StopReason::BootstrapAbandoned => {
             node.dir.discard_bootstrap()?;

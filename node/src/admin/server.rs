@@ -88,7 +88,7 @@ pub(crate) struct AdminState {
     pub(crate) requests: mpsc::Sender<AdminRequest>,
 }
 
-/// Serves until the process ends, or the task is aborted.
+/// Spawns the admin socket server, which runs until the process exits or the task is aborted.
 pub(crate) fn spawn(path: PathBuf, admin: AdminState) -> JoinHandle<()> {
     tokio::spawn(async move {
         if let Err(error) = serve(&path, admin).await {
@@ -219,7 +219,7 @@ mod tests {
             let _listener = bind_private(&path).unwrap();
             assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
             tokio::net::UnixStream::connect(&path).await.unwrap();
-            assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "nothing else is left");
+            assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "the temporary directory must be removed");
         }
     }
 }

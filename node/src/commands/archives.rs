@@ -49,7 +49,7 @@ impl AuditArchives {
         let (size, level) = (head.tree.size(), head.segment_level);
         let Some(given) = folder else {
             print_stderr(format_args!(
-                "without --audit, the audit log goes on without its {size} earlier leaves"
+                "without --audit, the audit log continues without its {size} earlier leaves"
             ));
             return Ok(None);
         };
@@ -99,7 +99,8 @@ impl AuditArchives {
         Ok(Some(all))
     }
 
-    /// Writes the records of outdated archives into the directory, and reports the leaves that no archive has.
+    /// Saves the audit records of archives that end before the backup to a file in `directory`, and
+    /// warns about the records that are missing.
     pub(super) fn save_unverified(
         &self,
         directory: &Path,

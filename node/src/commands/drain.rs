@@ -55,8 +55,8 @@ pub(crate) async fn run(Drain { config, timeout }: Drain) -> ExitCode {
     match wait(&admin, Instant::now() + limit, |why| print_stderr(format_args!("waiting: {why}")))
         .await
     {
-        DrainOutcome::Granted => print_stderr(format_args!("{} may end", config.name)),
-        DrainOutcome::NoServer(why) => print_stderr(format_args!("{} may end: {why}", config.name)),
+        DrainOutcome::Granted => print_stderr(format_args!("{} can be stopped safely", config.name)),
+        DrainOutcome::NoServer(why) => print_stderr(format_args!("{} can be stopped: {why}", config.name)),
         DrainOutcome::TimedOut => {
             let name = config.name;
             return exit_code(Err(format!("timed out after {timeout}: {name} is still needed")));
@@ -127,7 +127,7 @@ mod tests {
         let end = wait(&admin, began + Duration::from_mins(1), |why| reported.push(why.to_owned()));
         assert_eq!(end.await, DrainOutcome::Granted);
         assert_eq!(reported, ["n2"]);
-        assert!(began.elapsed() >= 2 * POLL_INTERVAL, "it does not ask all the time");
+        assert!(began.elapsed() >= 2 * POLL_INTERVAL, "the command must pause between polls");
     }
 
     #[tokio::test]

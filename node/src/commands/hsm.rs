@@ -46,7 +46,7 @@ fn probe(HsmOptions { config }: &HsmOptions, global: &GlobalOptions) -> ExitCode
     let probed = offline(config).map_err(String::from).and_then(|config| {
         slot::token(&config, RejectedPinPolicy::Withhold)
             .and_then(|(token, _)| hsm::probe(token, &config.name, config.hsm.workers))
-            .map_err(|error| format!("the token does not serve: {error}"))
+            .map_err(|error| format!("the token cannot be used: {error}"))
     });
     let report = match probed {
         Ok(report) => report,
@@ -91,7 +91,7 @@ async fn retry_pin(HsmOptions { config }: &HsmOptions) -> Result<(), String> {
             slot::log_in(&offline(config)?, RejectedPinPolicy::PresentOnce).await.map_err(text)?;
         slot.close().await;
     }
-    cli::print("the token took the PIN").map_err(text)
+    cli::print("the token accepted the PIN").map_err(text)
 }
 
 /// Prints the HSM's public wrapping key, so that a spare HSM can be registered as a recovery kit.

@@ -292,7 +292,8 @@ async fn take_over(admin: &AdminClient, keys: &[OperatorKey], init: &Init) -> Re
     let (threshold, renew_grant) = (init.threshold, init.renew_grant);
     let prepare = ClaimRequest::Prepare { operators, threshold, renew_grant };
     let give_up = Instant::now() + TAKEOVER_TIMEOUT;
-    // Retry, because a member that joins in between invalidates the prepared statement.
+    // Retry if a member joined in between, which invalidates the prepared statement. The rejections
+    // in `model/src/members/operators.rs` for that case all contain "prepare".
     while let Err(why) = sign(admin, keys, &prepare).await {
         if !why.contains("prepare") || Instant::now() >= give_up {
             return Err(why);

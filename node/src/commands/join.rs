@@ -158,7 +158,7 @@ async fn restart_for_replacement(admin: &AdminClient, join: &admin::Join) -> Res
         return Ok(());
     }
     print_stderr(format_args!(
-        "{} stops being node {}",
+        "{} is giving up its membership as node {}",
         node.name,
         node.node_id.unwrap_or_default()
     ));

@@ -69,7 +69,7 @@ pub(crate) async fn recovery_kit(
     let deadline = Instant::now() + KIT_TIMEOUT;
     while let Err(error) = client.cluster().await {
         if Instant::now() >= deadline {
-            return Err(format!("the node does not answer callers: {error}"));
+            return Err(format!("the node's API does not respond: {error}"));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }

@@ -162,7 +162,7 @@ fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String>
     let list: wire::Tombstones =
         serde_json::from_slice(statement).map_err(|error| wrong(error.to_string()))?;
     if Lineage::parse(&list.lineage_id) != Some(cluster.lineage) {
-        return Err(wrong("it is about another lineage".into()));
+        return Err(wrong("the tombstones belong to another lineage than the backup".into()));
     }
     check_tombstone_version(&list, cluster).map_err(wrong)?;
     let malformed = || wrong("it contains a malformed tombstone".into());

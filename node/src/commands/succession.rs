@@ -78,7 +78,7 @@ pub(crate) struct SuccessorReport {
 /// Returns the KEK epochs that a successor cluster needs: the active one, and any that still wrap
 /// keys.
 pub(crate) fn needed_epochs(records: &impl Records) -> Result<Vec<KekEpoch>, String> {
-    let cluster = view::cluster(records).map_err(text)?.ok_or("there is no cluster in it")?;
+    let cluster = view::cluster(records).map_err(text)?.ok_or("the state contains no cluster record")?;
     let mut needed = Vec::new();
     for epoch in view::epochs(records).map_err(text)? {
         let over = matches!(epoch.state, EpochState::Retired | EpochState::Abandoned);
@@ -130,7 +130,7 @@ pub(crate) fn plan_successor<R: Records>(
     shares: BTreeMap<Epoch, Vec<u8>>,
 ) -> Result<PlannedSuccessor, String> {
     let cluster =
-        view::cluster(before.records).map_err(text)?.ok_or("there is no cluster in it")?;
+        view::cluster(before.records).map_err(text)?.ok_or("the state contains no cluster record")?;
     // Do not create a replica in a state format that this node's `format_max` would prevent it from
     // opening.
     let (format, most) = (cluster.format.max(SUCCESSION_FORMAT), config.format_max);
@@ -272,7 +272,7 @@ pub(crate) fn seed_replica(
     dir.write(&local).map_err(text)?;
     tracing::warn!(
         cause = ?plan.cause, from, index = plan.index, cluster = %plan.cluster, %node,
-        reason = plan.reason, "a new cluster takes the place of an old one"
+        reason = plan.reason, "created a new cluster to replace the old one"
     );
     Ok(SuccessorReport {
         node_id: node.0,

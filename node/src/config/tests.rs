@@ -26,7 +26,7 @@ election_max = "1s"
 "#;
 
 fn reasons(text: &str) -> Vec<(usize, String)> {
-    Config::parse(text, Path::new("f")).expect_err("must be refused")
+    Config::parse(text, Path::new("f")).expect_err("the configuration must be rejected")
 }
 
 #[test]
@@ -169,11 +169,11 @@ fn pkcs11_pin_and_accept_settings_are_validated() {
     let with = |text: &str| GOOD.replace("pin_file = \"/d/pin\"", text);
     let token = |text: &str| Config::parse(&with(text), Path::new("f")).unwrap().hsm.token;
     let Token::Pkcs11 { pin, accept, .. } = token("pin_file = \"/d/pin\"") else {
-        panic!("another kind")
+        panic!("expected a PKCS#11 token")
     };
     assert_eq!((pin, accept.len()), (PinSource::File("/d/pin".into()), 0));
     let text = "protected_authentication = true\naccept = [\"kek-in-memory\"]";
-    let Token::Pkcs11 { pin, accept, .. } = token(text) else { panic!("another kind") };
+    let Token::Pkcs11 { pin, accept, .. } = token(text) else { panic!("expected a PKCS#11 token") };
     assert_eq!((pin, accept), (PinSource::Protected, [TokenWeakness::KekInMemory].into()));
     for (text, expected) in [
         ("", "hsm.pin_file is missing"),

@@ -53,7 +53,7 @@ pub(super) fn host_and_port(text: &str) -> Result<String, InvalidValue> {
 
 /// Parses an entry in the allowlist of hosts that the node may connect to.
 pub(super) fn allowed_host(text: &str) -> Result<(String, Option<u16>), InvalidValue> {
-    outbound::AllowedHosts::parse_entry(text).ok_or("must be a host, with a port or without".into())
+    outbound::AllowedHosts::parse_entry(text).ok_or("must be a host, optionally with a port".into())
 }
 
 /// Parses a member's name and new address, such as `kms-2=10.0.0.2:8444`.

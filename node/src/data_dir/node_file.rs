@@ -63,7 +63,7 @@ struct FormatHeader {
     format: u32,
 }
 
-#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde gives a reference")]
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 fn never(number: &u32) -> bool {
     *number == 0
 }
@@ -116,7 +116,7 @@ impl LocalMembership {
     /// Durably writes `node.json`, which makes the node a member.
     pub(super) fn write(&self, dir: &Path) -> Result<(), DataDirError> {
         let path = dir.join(FILE);
-        let text = serde_json::to_vec_pretty(&self.to_document()).expect("a plain document");
+        let text = serde_json::to_vec_pretty(&self.to_document()).expect("the node file always serializes");
         let write = || {
             let fresh = dir.join("node.json.tmp");
             let mut file = OpenOptions::new()

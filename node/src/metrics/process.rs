@@ -41,7 +41,7 @@ pub(super) fn measure() {
     // Serialize updates, because the CPU counter is advanced relative to its previous value.
     static UPDATE_LOCK: Mutex<()> = Mutex::new(());
     let _guard = UPDATE_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
-    #[expect(clippy::cast_precision_loss, reason = "hundredths of seconds")]
+    #[expect(clippy::cast_precision_loss, reason = "tick counts are far below 2^53")]
     let seconds = |ticks: u64| ticks as f64 / clock_ticks_per_second() as f64;
     if let Some(stat) = read("/proc/self/stat").as_deref().and_then(parse) {
         CPU_SECONDS.advance_to(seconds(stat.cpu_ticks));

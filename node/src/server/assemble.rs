@@ -86,7 +86,7 @@ pub(super) async fn assemble(
     // Serve peers before starting the replica, because nodes that start together query each other.
     let wire = serve_peers(&recovered, listener, peers.clone(), Arc::clone(&service))?;
     let (replica, report) = recovered.start().await?;
-    info!(?report, "the replica takes part");
+    info!(?report, "the Raft replica has started");
 
     if let StartMode::Bootstrap { founded, minting, answer: reply } = begin {
         let format = node.config.format_max;

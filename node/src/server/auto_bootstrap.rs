@@ -115,7 +115,7 @@ async fn bootstrap(
     if let Some(file) = file {
         bootstrap_files::write_token(&founded.token, file)?;
     }
-    info!(cluster = %founded.cluster, "every expected member is empty: this node founds the cluster");
+    info!(cluster = %founded.cluster, "every expected member is empty: this node bootstraps the cluster");
     let minting = node.config.bootstrap.as_ref().map_or(Minting::Within, |it| it.minting);
     Ok(StartMode::Bootstrap { founded: Box::new(founded), minting, answer: None })
 }
@@ -128,7 +128,7 @@ fn is_returning(node: &NodeContext) -> bool {
 fn report_waiting(node: &NodeContext, why: String, elsewhere: bool) {
     let is_new = node.stage.borrow().note.as_ref() != Some(&why);
     if is_new {
-        if elsewhere { warn!(why, "this node waits") } else { info!(why, "this node waits") }
+        if elsewhere { warn!(why, "waiting for a cluster") } else { info!(why, "this node waits") }
     }
     let phase = if node.lost.is_some() { AWAITING_REPLACEMENT } else { "uninitialised" };
     node.stage.send_modify(|stage| {

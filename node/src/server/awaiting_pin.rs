@@ -69,7 +69,7 @@ pub(super) async fn open_slot(
     };
     answering.end().await;
     if opened.is_some() {
-        info!("the token took the PIN");
+        info!("the token accepted the PIN");
     }
     Ok(opened)
 }

@@ -91,7 +91,7 @@ async fn reload(
         let replaced = certificate.replace_from_files(&files.certificate, &files.key);
         if replaced.is_ok() {
             seen = now;
-            info!("the certificate was exchanged");
+            info!("reloaded the TLS certificate");
         }
         // The two files are not replaced atomically, so a failed load is retried at the next check.
         warnings.report(WarningKind::Tls, replaced);

@@ -49,7 +49,7 @@ async fn hand_over(cluster: &ClusterServices) {
     if cluster.leadership.is_leader() {
         match cluster.leadership.hand_over().await {
             Some(to) => info!(%to, "leadership was handed over"),
-            None => warn!("no other voter took the leadership over"),
+            None => warn!("no other voter took over as leader"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The node asks a cluster to admit it.
+//! Sends this node's join request to a cluster and reports its progress on the admin socket.
 
 use cluster_service::JoinProgress;
 use tokio::time::Instant;

@@ -111,7 +111,7 @@ impl PeerRouter {
             }
             (Channel::Forward, PeerCaller::NonMember { .. })
             | (Channel::Raft | Channel::Snapshot, _) => {
-                Err(PeerRejection::Denied("not on this lane".into()))
+                Err(PeerRejection::Denied("this request is not allowed on this channel".into()))
             }
         }
     }

@@ -66,7 +66,7 @@ fn read(token: &Path, configured: &Path) -> Result<SecretString, OpenError> {
 fn switch_to_configured(token: &Path, own: &Path, pin: &SecretString) -> Result<(), OpenError> {
     if token.exists() {
         match change_pin(token.into(), &read_pin(own)?, pin) {
-            Ok(()) => tracing::info!("the token is sealed under the configured PIN"),
+            Ok(()) => tracing::info!("re-encrypted the token under the configured PIN"),
             // An earlier run changed the PIN, but crashed before deleting the old PIN file.
             Err(OpenError::WrongPin) => {}
             Err(error) => return Err(error),
@@ -143,14 +143,14 @@ mod tests {
         assert_eq!(
             serial(&token, pin().unwrap().pin).await,
             first,
-            "it is the same at the next start"
+            "the same token must open after a restart"
         );
 
         fs::write(&configured, "1234\n").unwrap();
         let kept = fs::read(&own).unwrap();
         let now = pin().unwrap();
         assert_eq!((now.pin.expose_secret(), now.own), ("1234", false));
-        assert_eq!(serial(&token, now.pin).await, first, "the token is sealed anew, not made anew");
+        assert_eq!(serial(&token, now.pin).await, first, "the token must be re-encrypted, not recreated");
         assert!(!own.exists());
         // Simulate a crash before the generated PIN file was deleted.
         fs::write(&own, kept).unwrap();

@@ -175,7 +175,7 @@ async fn wait_for_api(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
         let client = client.map_err(|error| error.to_string())?.pinned(0);
         while let Err(error) = client.health().await {
             if Instant::now() >= deadline {
-                return Err(format!("{} does not answer callers: {error}", node.name));
+                return Err(format!("the API of {} does not respond: {error}", node.name));
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -221,7 +221,7 @@ async fn resume(plan: &ClusterPlan, servers: &mut Servers) -> Result<(), String>
 
 #[derive(Clone, Copy, PartialEq)]
 enum WaitCondition {
-    /// The admin socket answers.
+    /// The node responds on its admin socket.
     Answers,
     /// The node is a member and sees a leader.
     Member,

@@ -96,7 +96,7 @@ fn find(NodeOptions { node, data_dir }: &NodeOptions) -> Result<DevNode, String>
     let is_meant =
         |it: &DevNode| it.name == *node || it.id.is_some_and(|id| id.to_string() == *node);
     match nodes.iter().position(is_meant) {
-        Some(place) => Ok(nodes.swap_remove(place)),
+        Some(index) => Ok(nodes.swap_remove(index)),
         None => {
             let names: Vec<_> = nodes.into_iter().map(|node| node.name).collect();
             Err(format!("there is no node {node:?}; the nodes are {}", names.join(", ")))

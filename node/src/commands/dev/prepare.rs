@@ -23,7 +23,7 @@ pub(super) fn prepare(plan: &ClusterPlan, segment_leaves: &str) -> Result<bool, 
     if !busy.is_empty() {
         let busy = busy.join(", ");
         let runs = if plan.dir.join("cluster.json").exists() {
-            " (perhaps by this cluster, which runs already)"
+            " (this cluster may already be running)"
         } else {
             ""
         };
@@ -44,7 +44,8 @@ pub(super) fn prepare(plan: &ClusterPlan, segment_leaves: &str) -> Result<bool, 
     if entries.count() > 0 {
         let dir = plan.dir.display();
         return Err(format!(
-            "{dir} is not empty and holds no whole cluster: name another directory, or empty it"
+            "{dir} is not empty and does not contain a complete cluster: use another directory, \
+             or empty it"
         ));
     }
     make(plan, segment_leaves).map_err(|error| format!("{}: {error}", plan.dir.display()))?;
