@@ -78,7 +78,7 @@ pub struct BootstrapPlan {
 
 impl std::fmt::Debug for BootstrapPlan {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Founded").field("cluster", &self.cluster).finish_non_exhaustive()
+        f.debug_struct("BootstrapPlan").field("cluster", &self.cluster).finish_non_exhaustive()
     }
 }
 

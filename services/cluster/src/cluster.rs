@@ -113,6 +113,8 @@ struct BackgroundTasks {
 }
 
 impl ClusterServices {
+    /// Constructs and connects all cluster services. Call [`Self::run`] to start their background
+    /// tasks.
     pub fn new(
         handles: ClusterHandles,
         unwrapper: Unwrapper,

@@ -119,9 +119,9 @@ mod tests {
             list.iter().map(|(node, most)| (NodeId(*node), *most)).collect()
         };
         let all = supported(&[(1, 2), (2, 2), (3, 2)]);
-        assert_eq!(pending_switch(2, members(), &all), None, "there is nothing newer");
+        assert_eq!(pending_switch(2, members(), &all), None, "no member supports a newer format");
         let next = FormatSwitch { to: 2, waits_for: Vec::new() };
-        assert_eq!(pending_switch(1, members(), &all), Some(next), "nobody holds it up");
+        assert_eq!(pending_switch(1, members(), &all), Some(next), "no member blocks the switch");
         let waits_for =
             vec![(NodeId(2), UpgradeBlocker::ReadsOlder), (NodeId(3), UpgradeBlocker::Absent)];
         let held = pending_switch(1, members(), &supported(&[(1, 2), (2, 1)]));

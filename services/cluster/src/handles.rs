@@ -1,4 +1,4 @@
-//! The capabilities that the cluster service is given.
+//! The handles through which the cluster service reaches the request pipeline and the Raft replica.
 
 use std::sync::Arc;
 

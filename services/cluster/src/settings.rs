@@ -72,6 +72,7 @@ impl SettingsService {
         Self { handles, roster, name_validator, update_lock: Arc::default() }
     }
 
+    /// Returns the current cluster settings.
     pub async fn show(
         &self,
         invocation: &mut RequestContext,
@@ -82,6 +83,8 @@ impl SettingsService {
             .await
     }
 
+    /// Applies a partial update. Weakening a safeguard or changing `minting` requires operator
+    /// signatures in `patch.consent`; a development cluster needs them only for `minting`.
     pub async fn patch(
         &self,
         invocation: &mut RequestContext,

@@ -58,7 +58,7 @@ use crate::{NodeHealth, Role};
 const TEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 fn named(name: &str) -> KeyName {
-    KeyName::new(name).expect("tests have good names")
+    KeyName::new(name).expect("valid key name")
 }
 
 /// Returns a request for an AES-256-GCM key with default options.
@@ -113,7 +113,7 @@ impl TestCluster {
         let mut cluster = Self::single_node().await;
         cluster.admit("n2").await;
         cluster.admit("n3").await;
-        cluster.wait_until("three vote and hold one epoch", |cluster| cluster.is_steady(3)).await;
+        cluster.wait_until("three voters share one KEK", |cluster| cluster.is_steady(3)).await;
         cluster
     }
 
@@ -210,7 +210,7 @@ impl TestCluster {
             .unwrap()
             .value;
         let (join, _) = joins.iter().find(|(join, _)| join.node == node).unwrap();
-        assert_eq!(join.statement.fingerprint(), fingerprint, "what the operator compares");
+        assert_eq!(join.statement.fingerprint(), fingerprint, "both sides must show the same fingerprint");
         let bytes = join.statement.to_bytes();
         let stranger = OperatorKey::generate().unwrap().sign(MEMBER, &bytes);
         let refused = self
@@ -262,7 +262,7 @@ impl TestCluster {
 
     fn leader(&self) -> &TestNode {
         let leads = |node: &&TestNode| node.is_leader();
-        self.nodes.values().find(leads).expect("somebody leads")
+        self.nodes.values().find(leads).expect("the cluster has a leader")
     }
 
     fn health(&self, node: u64) -> NodeHealth {
@@ -318,7 +318,7 @@ impl TestCluster {
                         );
                     }
                 }
-                panic!("not in time: {what}");
+                panic!("timed out waiting until {what}");
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
@@ -337,7 +337,7 @@ impl TestCluster {
                     created => return drop(created.unwrap()),
                 }
             }
-            assert!(Instant::now() < deadline, "no leader creates {name}");
+            assert!(Instant::now() < deadline, "timed out creating the key {name}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

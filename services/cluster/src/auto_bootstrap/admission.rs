@@ -138,7 +138,7 @@ impl AutoAdmission {
         })?;
         let expected = auto_bootstrap.expected();
         let address = expected.get(name).ok_or_else(|| {
-            Error::Internal(format!("{name} is not among those that the leader expects"))
+            Error::Internal(format!("{name} is not in the leader's `bootstrap.expect`"))
         })?;
         let deadline = Instant::now() + CONNECT_TIMEOUT;
         match self.peers.connect_for_join(address, deadline).await {

@@ -162,7 +162,7 @@ fn decide(
                 ));
             }
             Some(PeerReport::Responded(BootstrapStage::Member { .. })) => {
-                unreachable!("looked at above")
+                unreachable!("cluster members were handled above")
             }
             Some(PeerReport::Unknown(why)) => {
                 return wait(format!("{other} has not confirmed yet that it is empty: {why}"));

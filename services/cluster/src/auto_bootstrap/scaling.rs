@@ -60,7 +60,8 @@ impl ScaleDown {
         self.auto_admission.config().is_some()
     }
 
-    /// Whether this leader is about to remove the node.
+    /// Returns whether the leader is about to remove `node` because the configuration no longer
+    /// lists it.
     pub(crate) async fn will_remove(&self, node: NodeId) -> Result<bool, Error> {
         Ok(self.removable().await?.iter().any(|(_, member)| member.node == node))
     }
@@ -92,7 +93,7 @@ impl ScaleDown {
         Ok(())
     }
 
-    /// The members to remove, in order.
+    /// Returns the members that a scale-down should remove, unreachable ones first.
     async fn removable(&self) -> Result<Vec<(Absence, Member)>, Error> {
         let Some(expected) = self.auto_admission.expected_names() else { return Ok(Vec::new()) };
         let members = self.handles.local.read(|view| view::present_members(view))?;

@@ -123,6 +123,7 @@ impl OperatorTakeover {
         .await
     }
 
+    /// Returns the cluster's IDs, CA certificates and API addresses from the local state.
     pub fn connection_info(&self) -> Result<ConnectionInfo, Error> {
         self.handles.local.read(|view| {
             let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;

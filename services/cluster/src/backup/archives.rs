@@ -34,10 +34,12 @@ impl AuditArchive {
         backups.join(format!("audit-{cluster}"))
     }
 
+    /// Returns the archive's file name, which ends in `.part.age` if the segment is incomplete.
     pub fn name(self) -> String {
         format!("audit-{:020}{}.age", self.first, if self.is_complete { "" } else { ".part" })
     }
 
+    /// Parses an audit archive's file name. Returns `None` for any other file.
     pub fn parse(name: &str) -> Option<Self> {
         let (first, ending) = name.strip_prefix("audit-")?.split_once('.')?;
         Some(Self { first: first.parse().ok()?, is_complete: ending == "age" })

@@ -81,15 +81,15 @@ impl BackupFolder<'_> {
 
     /// Lists the completed backups, in no particular order.
     pub(crate) fn list_backups(&self) -> io::Result<Vec<(VerifiedBackup, PathBuf)>> {
-        let mut made = Vec::new();
+        let mut backups = Vec::new();
         for name in self.files.list(self.path)? {
             if let Some((at, index)) = parse(self.lineage, &name) {
                 let path = self.path.join(name);
                 let bytes = self.files.open(&path)?.size()?;
-                made.push((VerifiedBackup { at, index, bytes }, path));
+                backups.push((VerifiedBackup { at, index, bytes }, path));
             }
         }
-        Ok(made)
+        Ok(backups)
     }
 }
 
@@ -184,12 +184,12 @@ mod tests {
     /// Asserts that every backup in the folder is complete, and returns their indexes.
     fn verify_backups(files: &FaultFiles, contents: &[Vec<u8>]) -> Vec<u64> {
         let mut found = Vec::new();
-        for (made, path) in folder(files).list_backups().expect("it is listed") {
+        for (made, path) in folder(files).list_backups().expect("list the backups") {
             let mut bytes = Vec::new();
-            let file = files.open(&path).expect("it opens");
-            FileReader::new(file).unwrap().read_to_end(&mut bytes).expect("it reads");
-            let written = &contents[usize::try_from(made.index).expect("few") - 1];
-            assert!(bytes == *written, "{} is not whole", path.display());
+            let file = files.open(&path).expect("open the backup");
+            FileReader::new(file).unwrap().read_to_end(&mut bytes).expect("read the backup");
+            let written = &contents[usize::try_from(made.index).expect("the index fits in usize") - 1];
+            assert!(bytes == *written, "{} is incomplete", path.display());
             found.push(made.index);
         }
         found.sort_unstable();
@@ -198,8 +198,8 @@ mod tests {
 
     fn empty() -> FaultFiles {
         let files = FaultFiles::new();
-        files.create_dir_all(Path::new("/backups")).expect("it is made");
-        files.sync_dir(Path::new("/")).expect("it is durable");
+        files.create_dir_all(Path::new("/backups")).expect("create the folder");
+        files.sync_dir(Path::new("/")).expect("sync the root directory");
         files
     }
 
@@ -212,10 +212,10 @@ mod tests {
         assert_eq!(
             verify_backups(&files, &contents),
             [BACKUP_COUNT - 1, BACKUP_COUNT],
-            "the older ones have gone"
+            "older backups must be deleted"
         );
         let after = files.operations();
-        assert!(after - before > 20, "{before} to {after}: the crashes are few");
+        assert!(after - before > 20, "too few crash points: operations {before} to {after}");
         for crash in before..after {
             let torn = [Unsynced::Torn(crash), Unsynced::Torn(!crash)];
             for unsynced in [Unsynced::Lost, Unsynced::Kept].into_iter().chain(torn) {
@@ -230,7 +230,7 @@ mod tests {
                 assert!(found.contains(&acknowledged) || acknowledged == 0, "{context}");
                 assert!(found.len() as u64 >= acknowledged.min(KEEP as u64), "{context}");
                 // A temporary file left by the crash must not block the next backup.
-                add(&files, BACKUP_COUNT, &contents[3]).expect("the next one is made");
+                add(&files, BACKUP_COUNT, &contents[3]).expect("the next backup must succeed");
                 assert!(verify_backups(&files, &contents).contains(&BACKUP_COUNT), "{context}");
             }
         }

@@ -93,8 +93,8 @@ impl ScheduledBackups {
     pub(crate) fn configure(&self, schedule: BackupSchedule) {
         let lineage = self.0.handles.local.lineage();
         let folder = BackupFolder { files: &RealFiles, path: &schedule.folder, lineage };
-        let made = folder.list_backups().unwrap_or_default();
-        let last = made.into_iter().map(|(verified, _)| verified).max();
+        let backups = folder.list_backups().unwrap_or_default();
+        let last = backups.into_iter().map(|(verified, _)| verified).max();
         {
             let mut status = lock(&self.0.status);
             status.interval_ms = u64::try_from(schedule.interval.as_millis()).ok();
@@ -342,31 +342,31 @@ mod tests {
         let leader = NodeId(1);
         let none = BackupStatus::default;
         let nowhere = by_node([none(), none(), none()]);
-        assert_eq!(select_backup_node(at(9), leader, &nowhere), None, "nobody is configured to");
+        assert_eq!(select_backup_node(at(9), leader, &nowhere), None, "no node has a schedule");
         let first = by_node([configured(None), configured(None), configured(None)]);
-        assert_eq!(select_backup_node(at(9), leader, &first), Some(NodeId(2)), "a follower");
+        assert_eq!(select_backup_node(at(9), leader, &first), Some(NodeId(2)), "a follower is preferred");
         let alone = by_node([configured(None), none(), none()]);
         assert_eq!(
             select_backup_node(at(9), leader, &alone),
             Some(NodeId(1)),
-            "the leader if need be"
+            "the leader is the fallback"
         );
         let again = by_node([configured(None), configured(None), configured(Some(8 * HOUR))]);
         assert_eq!(
             select_backup_node(at(9), leader, &again),
             Some(NodeId(3)),
-            "where the last one is"
+            "the node with the newest backup is preferred"
         );
-        assert_eq!(select_backup_node(Time(9 * HOUR - 1), leader, &again), None, "not yet");
+        assert_eq!(select_backup_node(Time(9 * HOUR - 1), leader, &again), None, "no backup is due yet");
 
         let mut busy = again.clone();
         busy[1].1.running = true;
-        assert_eq!(select_backup_node(at(9), leader, &busy), None, "one is being made");
+        assert_eq!(select_backup_node(at(9), leader, &busy), None, "a backup is already running");
         let mut failed = again.clone();
         failed[2].1.failed = Some((at(9), "full".into()));
-        assert_eq!(select_backup_node(at(9), leader, &failed), None, "a moment after a failure");
+        assert_eq!(select_backup_node(at(9), leader, &failed), None, "the retry delay has not passed");
         let later = Time(9 * HOUR + HOUR / 10);
-        assert_eq!(select_backup_node(later, leader, &failed), Some(NodeId(2)), "then another one");
+        assert_eq!(select_backup_node(later, leader, &failed), Some(NodeId(2)), "another node must retry");
         assert_eq!(view(&failed).failed.map(|(node, _)| node), Some(NodeId(3)));
         assert_eq!(view(&failed).last.map(|(node, _)| node), Some(NodeId(3)));
     }

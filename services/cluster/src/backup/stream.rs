@@ -234,7 +234,7 @@ mod tests {
         let secret =
             "AGE-SECRET-KEY-1QQPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGPQYQSZQGP".to_owned();
         let Err(Error::Invalid(why)) = parse_recipients(&[good.clone(), secret]) else {
-            panic!("refused")
+            panic!("a secret key must be rejected as a recipient")
         };
         assert!(why.contains("recipients[1]") && !why.contains("QQPQ"), "{why}");
         assert!(parse_recipients(&[]).is_err());

@@ -86,7 +86,7 @@ fn generate_named_ca(
     let certificate = params.self_signed(&key)?;
     let bytes = Zeroizing::new(key.serialize_der());
     let key = SecretBytes::from_zeroizing(bytes);
-    let name = KeyName::new(name).expect("it is made of letters, digits and a dash");
+    let name = KeyName::new(name).expect("CA key names contain only letters, digits and a dash");
     Ok(GeneratedCa { name, description, key, certificate_pem: certificate.pem() })
 }
 
@@ -187,6 +187,6 @@ mod tests {
         assert_eq!(found, names.len());
         assert!(!leaf.is_ca());
         assert!(root.is_ca());
-        assert_eq!(ca.key.len(), 138, "released programs unwrap no other length");
+        assert_eq!(ca.key.len(), 138, "earlier releases can only unwrap a CA key of this length");
     }
 }

@@ -52,7 +52,7 @@ pub struct IssuedCertificate {
 
 impl std::fmt::Debug for IssuedCertificate {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Issued").finish_non_exhaustive()
+        f.debug_struct("IssuedCertificate").finish_non_exhaustive()
     }
 }
 
@@ -130,7 +130,7 @@ impl CertificateManager {
                         tokio::time::sleep(STALE_CERTIFICATE_DELAY).await;
                     }
                     self.issued.send_replace(Some(Arc::new(fresh)));
-                    tracing::info!("a certificate for callers was issued");
+                    tracing::info!("a new API certificate was issued");
                     // Give the local state time to catch up. If it has not seen a CA rotation yet,
                     // the new certificate would appear to have the wrong issuer.
                     tokio::time::sleep(POLL_INTERVAL).await;

@@ -42,6 +42,7 @@ impl CaRotation {
         Self { handles, unwrapper }
     }
 
+    /// Returns the trusted CA certificates and the progress of any CA rotation.
     pub async fn show(
         &self,
         invocation: &mut RequestContext,

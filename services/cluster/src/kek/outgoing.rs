@@ -163,14 +163,14 @@ mod tests {
         };
         let under = VersionCounts { all: 4, damaged: 0 };
         let moving = OldEpoch { under, ..departing(EpochState::Draining, &[], None) };
-        let seen = shown(&moving, &members, 200).expect("versions are under it");
+        let seen = shown(&moving, &members, 200).expect("the KEK still wraps key versions");
         assert_eq!((seen.slots, seen.kept_by.len(), seen.in_backup), (3, 2, true));
 
         let retired = departing(EpochState::Retired, &[1, 2], Some(100));
-        let seen = shown(&retired, &members, 99).expect("a slot holds it");
+        let seen = shown(&retired, &members, 99).expect("an HSM still holds the KEK");
         assert_eq!((seen.held_by, seen.kept_by), (vec![NodeId(3)], vec![NodeId(1)]));
         assert!(seen.in_backup);
-        assert!(!shown(&retired, &members, 100).expect("a slot holds it").in_backup);
+        assert!(!shown(&retired, &members, 100).expect("an HSM still holds the KEK").in_backup);
 
         // Once node 3 is removed and node 1 has purged its log, nothing depends on the old KEK.
         members[2].standing = MembershipState::Removed;

@@ -166,8 +166,8 @@ mod tests {
             ("just unfit, leading", ms(100), true, None, false, false),
             ("unfit, leading", ms(600), true, None, false, true),
             ("unfit, another leads", ms(600), false, None, false, false),
-            ("unfit, nobody leads yet", ms(600), false, ms(1_400), false, false),
-            ("unfit, nobody leads for long", ms(600), false, ms(1_500), true, false),
+            ("unfit, briefly leaderless", ms(600), false, ms(1_400), false, false),
+            ("unfit, leaderless for long", ms(600), false, ms(1_500), true, false),
         ] {
             let caretaker_after = Duration::from_millis(1_500);
             let vitals = FitnessInputs { unfit_for, leads, leaderless_for, caretaker_after };

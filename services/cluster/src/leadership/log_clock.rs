@@ -182,7 +182,7 @@ impl LogClock {
             let found = self.handles.local.read(|view| view::key_by_id(view, key)).ok().flatten();
             let name = found.map(|key| key.name.to_string());
             let version = version.map(|version| version.0);
-            tracing::info!(%key, name, version, "destroyed, as it was scheduled");
+            tracing::info!(%key, name, version, "destroyed key material as scheduled");
         }
     }
 }

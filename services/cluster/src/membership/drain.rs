@@ -1,7 +1,7 @@
 //! Coordinates drains, so that stopping nodes never costs the cluster its quorum.
 //!
 //! An orchestrator stops nodes without regard to the quorum. A node that is asked to drain
-//! therefore keeps voting and serving until the leader grants permission to stop (see `spare`).
+//! therefore keeps voting and serving until the leader grants permission to stop (`decide_drain`).
 //! Each member reports its own grant, so a new leader learns of earlier ones.
 //!
 //! Two leaders cannot issue conflicting grants. A leader polls all members before deciding and
@@ -164,9 +164,12 @@ impl DrainCoordinator {
         Ok(DrainResponse::Granted { by: self.handles.local.node_id() })
     }
 
-    /// A scale-down looks like a restart until the leader reads the new configuration, which Kubernetes
-    /// delivers up to 90 s late. So only one voter may stop meanwhile, and the others stay until they are
-    /// removed. Otherwise stopped pods would count towards the size of the quorum.
+    /// Delays a drain that may be part of a scale-down.
+    ///
+    /// A scale-down looks like a restart until the leader reads the new configuration, which
+    /// Kubernetes delivers up to 90 s late. So only one voter may stop meanwhile, and the others
+    /// stay until they are removed. Otherwise stopped pods would count towards the size of the
+    /// quorum.
     async fn hold_for_scale_down(
         &self,
         voters: &VoterStatuses,

@@ -181,6 +181,7 @@ impl MemberService {
         self.set_standing(invocation, node, MembershipState::Cordoned).await
     }
 
+    /// Uncordons a node, so that it may become the leader again.
     pub async fn uncordon(
         &self,
         invocation: &mut RequestContext,

@@ -40,6 +40,7 @@ impl OperatorRotation {
         Self { handles, roster }
     }
 
+    /// Returns the current operator keys and the statements that new operators must endorse.
     pub async fn show(
         &self,
         invocation: &mut RequestContext,

@@ -146,7 +146,7 @@ impl Roster {
         self.update(|sources| {
             let (after, _) = sources.pinned.follow_links(links);
             (after != *sources.pinned).then(|| {
-                tracing::info!(number = after.number, "the operators handed over");
+                tracing::info!(number = after.number, "the operator keys were rotated");
                 RosterSources { pinned: Arc::new(after), ..sources.clone() }
             })
         });
@@ -161,6 +161,7 @@ impl Roster {
         peers
     }
 
+    /// Returns a trusted member and its current address, or `None` if the node is not trusted.
     pub fn peer(&self, node: NodeId) -> Option<Peer> {
         let peer = self.known(|known| known.peers.get(&node).cloned())?;
         Some(Peer { peer_address: self.address(&peer), ..peer })
@@ -197,7 +198,7 @@ impl Roster {
     fn refresh(&self, state: &StateReader) {
         #[expect(
             clippy::redundant_closure_for_method_calls,
-            reason = "the method is of one lifetime only"
+            reason = "the method path is not generic over the view's lifetime"
         )]
         let index = state.read(|view| view.index());
         if self.refreshed_index.load(Ordering::Acquire) == index {

@@ -185,7 +185,7 @@ mod tests {
         let next = Delegation { key: newer.spki().to_vec(), until: later, ..good.clone() };
         believe(signed(&identity, next)).unwrap();
         assert_eq!(believe(signed(&identity, good)), Err(DelegationError::Older));
-        assert_eq!(delegates.node(key.spki()), None, "its memory is gone");
+        assert_eq!(delegates.node(key.spki()), None, "the previous delegate key must be rejected");
         tokio::time::advance(DELEGATION_TTL).await;
         assert_eq!(delegates.node(newer.spki()), Some(NodeId(2)));
         tokio::time::advance(Duration::from_mins(1)).await;

@@ -197,7 +197,7 @@ impl Introducer {
         let answer = server.call(request, deadline).await.map_err(failed)?;
         match trust::decode(&answer) {
             Ok(JoinResponse::Introduced) => {
-                tracing::info!(node = node.0, "introduced to a member that was away");
+                tracing::info!(node = node.0, "introduced this node to a member that did not know it");
                 Ok(())
             }
             Ok(other) => Err(Error::Internal(format!("{other:?}"))),

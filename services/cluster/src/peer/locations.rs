@@ -97,28 +97,28 @@ mod tests {
     fn duplicate_is_distinguished_from_a_moved_member() {
         let (it, another) = ([1; 16], [2; 16]);
         for (case, announced, at_known, at_announced, located) in [
-            ("it moved", Some(it), Unreachable, Process(it), AddressCheck::Reached),
-            ("it started again", Some(it), Process(it), Process(it), AddressCheck::Reached),
-            ("it is at both", Some(it), Process(it), Process(it), AddressCheck::Reached),
-            ("a slip of the pen", Some(it), Process(it), Unreachable, AddressCheck::NotReached),
-            ("a copy elsewhere", Some(it), Process(another), Process(it), AddressCheck::Duplicate),
+            ("moved", Some(it), Unreachable, Process(it), AddressCheck::Reached),
+            ("restarted", Some(it), Process(it), Process(it), AddressCheck::Reached),
+            ("reachable at both", Some(it), Process(it), Process(it), AddressCheck::Reached),
+            ("mistyped address", Some(it), Process(it), Unreachable, AddressCheck::NotReached),
+            ("reachable clone", Some(it), Process(another), Process(it), AddressCheck::Duplicate),
             (
-                "a copy out of reach",
+                "unreachable clone",
                 Some(it),
                 Process(another),
                 Unreachable,
                 AddressCheck::Duplicate,
             ),
-            ("a copy of an older one", Some(it), Legacy, Process(it), AddressCheck::Duplicate),
+            ("clone of a legacy node", Some(it), Legacy, Process(it), AddressCheck::Duplicate),
             (
-                "somebody else is there",
+                "another process at the new address",
                 Some(it),
                 Unreachable,
                 Process(another),
                 AddressCheck::NotReached,
             ),
-            ("an older one moved", None, Unreachable, Legacy, AddressCheck::Reached),
-            ("an older one is nowhere", None, Legacy, Unreachable, AddressCheck::NotReached),
+            ("legacy node moved", None, Unreachable, Legacy, AddressCheck::Reached),
+            ("legacy node unreachable", None, Legacy, Unreachable, AddressCheck::NotReached),
         ] {
             assert_eq!(classify_announcement(announced, at_known, at_announced), located, "{case}");
         }

@@ -194,6 +194,7 @@ impl NodeCondition {
         &self.0.warnings
     }
 
+    /// Returns this node's current phase, Raft role, and HSM and disk health.
     pub fn health(&self) -> NodeHealth {
         let Inner { handles, unwrapper, .. } = &*self.0;
         let status = handles.replica.status();

@@ -14,7 +14,8 @@ use crate::status::condition::NodeCondition;
 use crate::status::poller::StatusPoller;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Nodes that start together need a moment to find each other.
+/// How long after startup to wait before reporting a missing leader, since nodes that start
+/// together need a moment to find each other.
 const START_GRACE: Duration = Duration::from_secs(3);
 const LOG_INTERVAL: Duration = Duration::from_mins(1);
 

@@ -132,6 +132,7 @@ struct StoredStatus {
 }
 
 impl StatusService {
+    /// Polls all members and returns the status of the whole cluster.
     pub async fn show(
         &self,
         invocation: &mut RequestContext,

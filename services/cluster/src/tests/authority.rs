@@ -28,7 +28,7 @@ async fn a_node_is_ready_once_callers_can_verify_it() {
     let node = cluster.leader();
     let issued = |_: &TestCluster| node.certificates.issued().borrow().is_some();
     cluster.wait_until("a certificate is issued", issued).await;
-    assert!(node.condition.can_serve() && !node.condition.is_ready(), "nobody sees it yet");
+    assert!(node.condition.can_serve() && !node.condition.is_ready(), "the certificate is not installed yet");
     node.certificates.mark_installed();
     assert!(node.condition.is_ready());
     cluster.stop().await;
@@ -59,13 +59,13 @@ async fn another_ca_is_trusted_before_it_issues_and_the_old_one_after() {
     let announced = cluster.trusted().await;
     let [current, next] = announced.as_slice() else { panic!("{announced:?}") };
     assert_eq!(current, old);
-    assert!(cluster.issued_by(old), "it is announced, and issues nothing");
+    assert!(cluster.issued_by(old), "the next CA must not issue yet");
 
     cluster.wait_until("the next CA issued", |cluster| cluster.issued_by(next)).await;
     assert_eq!(
         cluster.trusted().await,
         [next.clone(), old.clone()],
-        "the old one is trusted still"
+        "the old CA must still be trusted"
     );
     let view = cluster
         .leader()

@@ -3,8 +3,8 @@
 use super::*;
 
 /// Returns the reason why a drain is blocked.
-fn blocked_reason(told: Result<(), DrainBlockers>) -> String {
-    told.unwrap_err().why.expect("it says why")
+fn blocked_reason(result: Result<(), DrainBlockers>) -> String {
+    result.unwrap_err().why.expect("a blocked drain has a reason")
 }
 
 impl TestCluster {
@@ -20,7 +20,7 @@ impl TestCluster {
 
     /// Stops a node without draining it or transferring leadership.
     async fn stop_abruptly(&mut self, node: u64) {
-        self.nodes.remove(&node).expect("it runs").stop().await;
+        self.nodes.remove(&node).expect("the node is running").stop().await;
     }
 }
 
@@ -35,7 +35,7 @@ async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
         cluster.unplug_hsm(NodeId(node));
     }
     cluster
-        .wait_until("both slots are sick", |cluster| {
+        .wait_until("both HSMs are unhealthy", |cluster| {
             left.iter().all(|node| !cluster.health(*node).hsm_healthy)
         })
         .await;
@@ -71,7 +71,7 @@ async fn followers_hold_a_connection_before_they_need_it() {
         cluster.node(one).peers.disconnect(other);
     }
     cluster
-        .wait_until("they called each other again", |cluster| {
+        .wait_until("the followers have reconnected", |cluster| {
             pairs.iter().all(|(one, other)| {
                 cluster.node(*one).peers.last_seen(*other).is_some_and(|at| at > forgotten)
             })
@@ -81,7 +81,7 @@ async fn followers_hold_a_connection_before_they_need_it() {
         cluster.unplug_hsm(NodeId(node));
     }
     cluster
-        .wait_until("both slots are sick", |cluster| {
+        .wait_until("both HSMs are unhealthy", |cluster| {
             left.iter().all(|node| !cluster.health(*node).hsm_healthy)
         })
         .await;
@@ -149,7 +149,7 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     let are_unfit = |cluster: &TestCluster| {
         others.iter().all(|node| !cluster.node(node.0).condition.is_fit_to_lead())
     };
-    cluster.wait_until("nobody can take it over", are_unfit).await;
+    cluster.wait_until("no follower is fit to lead", are_unfit).await;
     cluster.nodes[&wrong.0].clock.0.store(300_000, Ordering::Relaxed);
     cluster
         .keys()
@@ -161,8 +161,8 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
         .await
         .unwrap();
     assert_eq!(cluster.leader().node_id(), wrong);
-    let told = cluster.leader().condition.warnings().lines().join("\n");
-    assert!(told.contains("s ahead of the others"), "{told}");
+    let warnings = cluster.leader().condition.warnings().lines().join("\n");
+    assert!(warnings.contains("s ahead of the others"), "{warnings}");
 
     // Uncordon only one node. It may become the leader before a second request reaches the old
     // leader.
@@ -200,7 +200,7 @@ async fn only_one_of_two_concurrent_drains_is_granted() {
     let why = blocked_reason(one.and(other));
     assert!(why.contains(&format!("n{gone} was allowed to stop")), "{why}");
     assert!(!cluster.node(gone).condition.is_ready() && cluster.node(gone).condition.can_serve());
-    assert_eq!(cluster.node(gone).drain.request_drain().await, Ok(()), "it may be told again");
+    assert_eq!(cluster.node(gone).drain.request_drain().await, Ok(()), "the request is idempotent");
     cluster.stop().await;
 }
 
@@ -226,7 +226,7 @@ async fn drain_grant_survives_a_leader_change() {
     assert_eq!(shown[&NodeId(first)], DrainBlockers { nodes: vec![NodeId(gone)], why: Some(why) });
     assert_eq!(shown.len(), 2, "{shown:?}");
 
-    assert_eq!(cluster.node(last).drain.request_drain().await, Ok(()), "now all are told to end");
+    assert_eq!(cluster.node(last).drain.request_drain().await, Ok(()), "all nodes are now draining");
     assert_eq!(cluster.node(first).drain.request_drain().await, Ok(()));
     cluster.stop().await;
 }
@@ -235,12 +235,12 @@ async fn drain_grant_survives_a_leader_change() {
 async fn draining_leader_waits_for_a_member_that_is_down() {
     let mut cluster = TestCluster::three_nodes().await;
     let [down, other] = cluster.followers();
-    let told = cluster.leader().node_id().0;
+    let leader = cluster.leader().node_id().0;
     cluster.stop_abruptly(down).await;
-    let why = blocked_reason(cluster.node(told).drain.request_drain().await);
+    let why = blocked_reason(cluster.node(leader).drain.request_drain().await);
     assert!(why.contains(&format!("delete the pod of n{down}")), "{why}");
     cluster.wait_until("the other leads", |cluster| cluster.node(other).is_leader()).await;
     cluster.create_key("k").await;
-    assert!(cluster.node(told).drain.request_drain().await.is_err(), "whoever leads");
+    assert!(cluster.node(leader).drain.request_drain().await.is_err(), "the new leader must block the drain too");
     cluster.stop().await;
 }

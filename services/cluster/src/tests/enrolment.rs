@@ -155,7 +155,7 @@ async fn new_hsm_replaces_a_lost_one_only_with_the_replace_flag() {
     let token = cluster.join_token().await;
     let refused = cluster.try_join("n2", &token, false).await.unwrap_err();
     assert!(refused.to_string().contains("`--replace`"), "{refused}");
-    assert_eq!(cluster.standing(2), Some(MembershipState::Admitted), "a refusal changes nothing");
+    assert_eq!(cluster.standing(2), Some(MembershipState::Admitted), "a rejected join changes nothing");
 
     let node = cluster.admit_as("n2", true).await;
     assert_eq!((node, cluster.standing(2)), (NodeId(4), Some(MembershipState::Removed)));
@@ -219,14 +219,14 @@ async fn join_is_not_listed_until_the_challenge_is_answered() {
     };
 
     let first = challenged().await;
-    assert!(challenge::answer(&other, &first, &asker).await.is_err(), "another slot opens nothing");
+    assert!(challenge::answer(&other, &first, &asker).await.is_err(), "another HSM must fail the challenge");
     let unanswered = prove(first.id, vec![7; 60]).await;
     assert!(format!("{unanswered:?}").contains("does not unwrap"), "{unanswered:?}");
     let second = challenged().await;
     let another = challenge::JoinerIdentity { name: "n3", ..asker };
     let misled = challenge::answer(&mine, &second, &another).await.unwrap();
     let misled = prove(second.id, misled).await;
-    assert!(format!("{misled:?}").contains("does not unwrap"), "said of another: {misled:?}");
+    assert!(format!("{misled:?}").contains("does not unwrap"), "response for another node: {misled:?}");
     let third = challenged().await;
     let asker = challenge::JoinerIdentity { name: &name, ..another };
     let sealed = challenge::answer(&mine, &third, &asker).await.unwrap();
@@ -252,7 +252,7 @@ async fn join_is_not_listed_until_the_challenge_is_answered() {
     assert_eq!((joins.len(), enrolment.proved_to), (1, NodeId(1)));
     for id in [first.id, second.id, third.id] {
         for slot in [&mine, &leader.slot] {
-            assert!(!slot.has_kek(hsm::KekId(id)).await.unwrap(), "nothing of it stays in a slot");
+            assert!(!slot.has_kek(hsm::KekId(id)).await.unwrap(), "the challenge KEK must be destroyed");
         }
     }
     mine.close().await;
@@ -335,10 +335,10 @@ async fn a_removed_member_is_refused_by_every_other_at_once() {
         removed.peer_client().call(NodeId(other), &asked, Duration::from_secs(1)).await
     };
     for other in &others {
-        assert!(ask(*other).await.is_ok(), "a member is answered");
+        assert!(ask(*other).await.is_ok(), "a member's request must succeed");
     }
     cluster
-        .wait_until("it has a delegate", |_| removed.roster.delegates().signed().is_some())
+        .wait_until("the node has a delegate key", |_| removed.roster.delegates().signed().is_some())
         .await;
     let delegate = removed.roster.delegates().signed().unwrap();
     let whose = |other: &u64| {
@@ -361,10 +361,10 @@ async fn a_removed_member_is_refused_by_every_other_at_once() {
     for other in &others {
         let replica = cluster.nodes[other].replica();
         replica.wait_applied(done.index, Instant::now() + TEST_TIMEOUT).await.unwrap();
-        assert!(ask(*other).await.is_err(), "node {other} answers a removed one");
+        assert!(ask(*other).await.is_err(), "node {other} responded to a removed node");
         let asked = cluster.nodes[other].roster.peer(NodeId(*gone));
         assert_eq!(asked, None);
-        assert_eq!(whose(other), None, "its key in memory counts on");
+        assert_eq!(whose(other), None, "the delegate key must be rejected too");
         // Concurrent introductions must not make the removed member trusted again, even briefly.
         let roster = &cluster.nodes[other].roster;
         std::thread::scope(|scope| {

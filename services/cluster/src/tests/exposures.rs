@@ -34,7 +34,7 @@ async fn keys_exposed_by_a_lost_hsm_are_rotated_and_listed() {
         .unwrap();
     assert_eq!(removed.value.standing, MembershipState::Removed);
     cluster
-        .wait_until("every key has a version that the slot can not open", |cluster| {
+        .wait_until("all exposed keys are rotated", |cluster| {
             cluster.leader().replica().read(|view| {
                 let exposure = view::exposures(view).unwrap().pop().unwrap();
                 exposure.rotation.finished_at.is_some()
@@ -55,7 +55,7 @@ async fn keys_exposed_by_a_lost_hsm_are_rotated_and_listed() {
     assert_eq!(
         (exposure.exposure.node, exposure.versions),
         (lost, 72),
-        "the keys of the CA and the lineage count"
+        "including the CA key and the lineage key"
     );
     let rotation = &exposure.exposure.rotation;
     assert_eq!((rotation.keys, rotation.passed), (72, 72));
@@ -173,6 +173,6 @@ async fn kek_is_rotated_at_its_wrap_limit() {
         .await;
     let active = active(cluster.leader());
     let wraps = cluster.leader().replica().read(|view| view::wraps(view, active));
-    assert!(wraps.unwrap().all >= 100, "what was moved counts, and did not set it off again");
+    assert!(wraps.unwrap().all >= 100, "rewraps count, but must not trigger another rotation");
     cluster.stop().await;
 }

@@ -65,17 +65,17 @@ async fn forged_member_in_the_state_is_rejected_by_every_node() {
         let peers = Peers::new(identity, trusting.clone(), transport::Options::default()).unwrap();
         for (id, one) in &cluster.nodes {
             let roster = &one.roster;
-            assert!(roster.peer(node).is_none(), "{name}: node {id} would call it");
+            assert!(roster.peer(node).is_none(), "{name}: node {id} lists the forged member");
             assert!(
                 transport::Roster::node(&**roster, &spki).is_none(),
-                "{name}: node {id} takes it in"
+                "{name}: node {id} accepts the forged member's key"
             );
             let status = one.replica().status();
             let voters = status.voters.iter().flatten();
             assert!(!voters.chain(&status.learners).any(|it| *it == node), "{name}: {status:?}");
             let epochs = one.replica().read(|view| view::epochs(view).unwrap());
             let shared = epochs.iter().any(|epoch| epoch.shares.contains_key(&node));
-            assert!(!shared, "{name}: node {id} knows of a share for it");
+            assert!(!shared, "{name}: node {id} has a KEK wrapped to the forged member");
 
             let address = &one.handles.local.node().peer_address;
             for lane in [Channel::Raft, Channel::Forward] {
@@ -88,7 +88,7 @@ async fn forged_member_in_the_state_is_rejected_by_every_node() {
             }
         }
         let called = tokio::time::timeout(Duration::from_millis(100), listener.accept()).await;
-        assert!(called.is_err(), "{name}: somebody called it");
+        assert!(called.is_err(), "{name}: a node connected to the forged member");
         slot.close().await;
     }
     cluster.stop().await;
@@ -120,7 +120,7 @@ impl TestCluster {
             peer_address: me.peer_address.clone(),
             zone: None,
         };
-        let join = self.leader().handles.system.commit(asks, until).await.expect("it may ask");
+        let join = self.leader().handles.system.commit(asks, until).await.expect("commit the join request");
         let statement = join.statement.to_bytes();
         let sign = |key: &OperatorKey, bytes: &[u8]| trust::Signature {
             by: self.operator.public().0,

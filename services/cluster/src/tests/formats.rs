@@ -55,7 +55,7 @@ impl TestCluster {
                 assert!(seen.iter().all(|digest| digest == &seen[0]), "{seen:?}");
                 return;
             }
-            assert!(Instant::now() < deadline, "never at one index: {seen:?}");
+            assert!(Instant::now() < deadline, "the nodes never reached the same index: {seen:?}");
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
@@ -112,7 +112,7 @@ impl Load {
         let from = self.done.load(Ordering::Relaxed);
         let deadline = Instant::now() + TEST_TIMEOUT;
         while self.done.load(Ordering::Relaxed) < from + count {
-            assert!(Instant::now() < deadline, "the load stands still");
+            assert!(Instant::now() < deadline, "the workload made no progress");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
@@ -156,13 +156,13 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     load.more(10).await;
     cluster.restart(1, model::FORMAT).await;
     cluster
-        .wait_until("all stand at the newer format", |cluster| {
+        .wait_until("all nodes use the newer format", |cluster| {
             [1, 2, 3].iter().all(|node| cluster.format(*node) == model::FORMAT)
         })
         .await;
     load.more(20).await;
     load.end().await;
-    cluster.wait_until("the first takes part", |cluster| cluster.is_steady(3)).await;
+    cluster.wait_until("node 1 has rejoined", |cluster| cluster.is_steady(3)).await;
     cluster.digests_agree().await;
 
     // After the switch, a node limited to the old state format can neither join nor restart.

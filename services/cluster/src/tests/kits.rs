@@ -88,8 +88,8 @@ async fn kit_recovers_the_kek_into_a_new_hsm() {
             held.wrapped,
         )
     });
-    let wrapped = key.1.expect("it has material");
-    wrapping::unwrap(&slot, &key.0, &wrapped).await.expect("the key opens");
+    let wrapped = key.1.expect("the version has key material");
+    wrapping::unwrap(&slot, &key.0, &wrapped).await.expect("the spare HSM unwraps the key");
     slot.close().await;
 
     // Every new KEK is also wrapped to the recovery kit, whether a join or a rotation created it.
@@ -146,7 +146,7 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
         assert_eq!(pinned.map(drop), Err(Error::TooFewSigners { expected: 1, found: 0 }));
     }
     let odd =
-        KitStatement { public: vec![1; 91], ..trust::decode(&bytes).expect("it is a statement") };
+        KitStatement { public: vec![1; 91], ..trust::decode(&bytes).expect("valid kit statement") };
     let signature = cluster.operator.sign(crypto::sign::KIT, &odd.to_bytes());
     let pinned = cluster
         .leader()
@@ -183,7 +183,7 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
         .await
         .unwrap()
         .value;
-    assert!(before.kits.is_empty(), "they are nobody's");
+    assert!(before.kits.is_empty(), "invalid kits must not be listed");
     let epoch = cluster
         .leader()
         .kek
@@ -197,7 +197,7 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
         let latest = view::cluster(view).unwrap().unwrap().latest_epoch;
         (latest, view::escrow(view, latest).unwrap())
     });
-    assert_eq!(latest, epoch, "and make no ceremony of their own");
-    assert!(escrow.is_empty(), "nothing is wrapped to them");
+    assert_eq!(latest, epoch, "invalid kits must not trigger a KEK rotation");
+    assert!(escrow.is_empty(), "the KEK must not be wrapped to invalid kits");
     cluster.stop().await;
 }

@@ -12,7 +12,7 @@ async fn leader_with_a_failed_hsm_hands_over_or_becomes_caretaker() {
     let first = cluster.leader().node_id();
     cluster.unplug_hsm(first);
     cluster
-        .wait_until("an able node leads", |cluster| {
+        .wait_until("a healthy node leads", |cluster| {
             let leader = cluster.nodes.values().find(|node| node.is_leader());
             leader.is_some_and(|leader| leader.node_id() != first && leader.unwrapper.can_unwrap())
         })
@@ -62,7 +62,7 @@ async fn leader_with_a_failed_hsm_hands_over_or_becomes_caretaker() {
     cluster.replug_hsm(second);
     cluster.replug_hsm(third);
     cluster
-        .wait_until("an able node leads again", |cluster| {
+        .wait_until("a healthy node leads again", |cluster| {
             let leader = cluster.nodes.values().find(|node| node.is_leader());
             leader.is_some_and(|leader| leader.unwrapper.can_unwrap())
         })
@@ -92,7 +92,7 @@ async fn members_without_hsms_connect_and_elect_a_caretaker() {
         cluster.unplug_hsm(*node);
     }
     cluster
-        .wait_until("it is noticed", |cluster| {
+        .wait_until("both HSMs are unhealthy", |cluster| {
             others.iter().all(|node| !cluster.health(node.0).hsm_healthy)
         })
         .await;

@@ -149,7 +149,7 @@ impl LivenessStats {
             before = trouble;
         }
         cluster.apply_faults(&FaultSet::default(), &before);
-        cluster.wait_until("all is well again", |cluster| cluster.is_steady(nodes.len())).await;
+        cluster.wait_until("the cluster has recovered", |cluster| cluster.is_steady(nodes.len())).await;
     }
 }
 
@@ -178,7 +178,7 @@ async fn a_majority_that_can_talk_can_revoke() {
     let LivenessStats { revocations, longest } = tried;
     assert!(
         revocations * 2 > cases,
-        "a majority could talk in {revocations} of {cases} cases only"
+        "a majority was connected in only {revocations} of {cases} cases"
     );
     println!("FIGURE revocations with cut links and sick slots = {revocations}");
     println!("FIGURE longest until a revocation = {} ms", longest.as_millis());

@@ -37,7 +37,7 @@ async fn assert_clones_withdraw(count: usize) {
     let stand_aside = |_: &TestCluster| {
         copies.iter().all(|(copied, ..)| copied.condition.exclusion_reason().is_some())
     };
-    cluster.wait_until("no copy takes part", stand_aside).await;
+    cluster.wait_until("all clones have withdrawn", stand_aside).await;
     cluster.create_key("k").await;
     for (copied, original, _elsewhere) in copies {
         assert!(cluster.nodes[&original.id.0].condition.exclusion_reason().is_none());
@@ -62,12 +62,12 @@ async fn unreachable_advertised_address_is_ignored() {
     stopped.me.peer_address = "127.0.0.1:1".into();
     cluster.start_again(&stopped, &listens).await;
     cluster
-        .wait_until("it is told", |cluster| {
+        .wait_until("the node warns about its address", |cluster| {
             let lines = cluster.nodes[&it.0].condition.warnings().lines();
             lines.iter().any(|line| line.contains("does not reach this node at 127.0.0.1:1"))
         })
         .await;
-    cluster.wait_until("it takes part", |cluster| cluster.is_steady(3)).await;
+    cluster.wait_until("the node has rejoined", |cluster| cluster.is_steady(3)).await;
     assert_eq!(cluster.nodes[&leader.0].roster.peer(it).unwrap().peer_address, listens);
     cluster.stop().await;
 }
@@ -82,7 +82,7 @@ async fn a_member_that_moved_is_found_without_a_leader() {
     cluster.create_key("k").await;
     cluster.stop_node(down).await;
     cluster.start_again(&stopped, "127.0.0.1:0").await;
-    cluster.wait_until("it leads again", |cluster| cluster.nodes[&stays.0].is_leader()).await;
+    cluster.wait_until("the old leader is re-elected", |cluster| cluster.nodes[&stays.0].is_leader()).await;
     cluster.create_key("l").await;
     cluster.stop().await;
 }
@@ -111,7 +111,7 @@ async fn all_members_can_move_at_once_if_one_knows_where_to() {
         let members = cluster.leader().replica().read(|view| view::members(view)).unwrap();
         members.iter().all(|member| moved[&member.name] == member.peer_address)
     };
-    cluster.wait_until("a leader wrote it down", written).await;
+    cluster.wait_until("the new addresses are committed", written).await;
     cluster.stop().await;
 }
 

@@ -21,7 +21,7 @@ async fn three_nodes_join_and_each_can_open_what_another_wrapped() {
         .value;
     assert_eq!((status.survives.nodes, status.survives.zones), (1, 1));
     assert_eq!((status.kek.copies, status.kek.sites), (3, 3));
-    assert_eq!(status.kek.rewrapped, status.kek.total, "of the CA, the lineage and the caller");
+    assert_eq!(status.kek.rewrapped, status.kek.total, "the CA, lineage and user keys");
     assert_eq!(status.kek.total, 3);
 
     for to in [NodeId(2), NodeId(3), NodeId(1)] {
@@ -32,7 +32,7 @@ async fn three_nodes_join_and_each_can_open_what_another_wrapped() {
             .await
             .unwrap();
         cluster
-            .wait_until("it leads", |cluster| {
+            .wait_until("the target node leads", |cluster| {
                 cluster.nodes.values().any(TestNode::is_leader) && cluster.leader().node_id() == to
             })
             .await;
@@ -148,10 +148,10 @@ async fn returning_node_accepts_a_leader_that_joined_in_its_absence() {
         .transfer(&mut cluster.request_context(Action::TransferLeader), Some(newest))
         .await
         .unwrap();
-    cluster.wait_until("it leads", |cluster| cluster.nodes[&newest.0].is_leader()).await;
+    cluster.wait_until("the newest node leads", |cluster| cluster.nodes[&newest.0].is_leader()).await;
 
     cluster.start_again(&stopped, &stopped.me.peer_address).await;
-    cluster.wait_until("it takes part again", |cluster| cluster.is_steady(4)).await;
+    cluster.wait_until("the stopped node has rejoined", |cluster| cluster.is_steady(4)).await;
     cluster.stop().await;
 }
 

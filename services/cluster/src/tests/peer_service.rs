@@ -48,7 +48,7 @@ impl CutLinks {
         if self.is_silent.load(Ordering::Relaxed) {
             self.stopped.run_until_cancelled(tokio::time::sleep(HANG_DURATION)).await;
         }
-        Err(PeerRejection::Unavailable("as if the link were cut".into()))
+        Err(PeerRejection::Unavailable("simulated link failure".into()))
     }
 }
 
@@ -64,7 +64,7 @@ impl transport::Service for TestPeerService {
             match (lane, from) {
                 (Channel::Raft, from) => self.handler.call(from, lane, request).await,
                 (Channel::Forward, _) if self.is_raft_only.load(Ordering::Relaxed) => {
-                    Err(PeerRejection::Unavailable("as if its slot were away".into()))
+                    Err(PeerRejection::Unavailable("simulated HSM outage".into()))
                 }
                 (Channel::Forward, PeerCaller::Member(node)) => {
                     self.answering.handle_member(NodeId(node), &request).await.map(Bytes::from)

@@ -127,19 +127,19 @@ type Case = (&'static str, fn(&mut ObservedState), &'static [ReconcileStep]);
 fn next_steps_for_each_state() {
     use ReconcileStep::*;
     let cases: &[Case] = &[
-        ("at rest", |_| {}, &[]),
+        ("steady state", |_| {}, &[]),
         (
-            "a cluster was succeeded",
+            "restored, still using the old cluster's KEK",
             |facts| facts.succession = Some(restored_from(2, false)),
             &[MakeEpoch],
         ),
         (
-            "a cluster was succeeded, the KEK is a new one",
+            "restored, and the KEK has been replaced",
             |facts| facts.succession = Some(restored_from(1, false)),
             &[RotateInherited],
         ),
         (
-            "a cluster was succeeded, its blobs move first",
+            "restored: rewrapping precedes key rotation",
             |facts| {
                 draining(facts, 3, 0);
                 facts.succession = Some(restored_from(1, false));
@@ -149,7 +149,7 @@ fn next_steps_for_each_state() {
         ("the KEK is 90 days old", |facts| facts.now = Time(90 * DAY), &[MakeEpoch]),
         ("the KEK is younger", |facts| facts.now = Time(90 * DAY - 1), &[]),
         (
-            "the KEK may become as old as it likes",
+            "rotation by age is disabled",
             |facts| {
                 facts.now = Time(9_000 * DAY);
                 facts.policy.rotation_period = Span(0);
@@ -165,7 +165,7 @@ fn next_steps_for_each_state() {
             &[],
         ),
         (
-            "the KEK is old, the format does not know",
+            "the KEK is old, but the state format has no KEK policy",
             |facts| {
                 facts.now = Time(90 * DAY);
                 facts.cluster.format = 2;
@@ -174,7 +174,7 @@ fn next_steps_for_each_state() {
             &[],
         ),
         (
-            "the KEK is old, the next one is on its way",
+            "the KEK is old, and the next one is being distributed",
             |facts| {
                 facts.now = Time(90 * DAY);
                 facts.cluster.latest_epoch = Epoch(3);
@@ -184,7 +184,7 @@ fn next_steps_for_each_state() {
             &[],
         ),
         (
-            "the KEK is old, and blobs of the one before are still to be moved",
+            "the KEK is old, but the previous rewrap is unfinished",
             |facts| {
                 facts.now = Time(90 * DAY);
                 draining(facts, 3, 0);
@@ -192,17 +192,17 @@ fn next_steps_for_each_state() {
             &[Rewrap(Epoch(1))],
         ),
         (
-            "the KEK is old, and what is left of the one before does not open",
+            "the KEK is old, and only damaged versions remain under the previous one",
             |facts| {
                 facts.now = Time(90 * DAY);
                 draining(facts, 3, 3);
             },
             &[MakeEpoch],
         ),
-        ("the KEK has wrapped as much as it may", |facts| facts.wraps.all = 1 << 30, &[MakeEpoch]),
-        ("the KEK has wrapped less", |facts| facts.wraps.all = (1 << 30) - 1, &[]),
+        ("the KEK reached its wrap limit", |facts| facts.wraps.all = 1 << 30, &[MakeEpoch]),
+        ("the KEK is below its wrap limit", |facts| facts.wraps.all = (1 << 30) - 1, &[]),
         (
-            "moving the blobs alone reached the cap",
+            "rewrapping alone reached the wrap limit",
             |facts| {
                 facts.policy.wraps_max = 100;
                 facts.wraps = WrapCounts { all: 199, moved: 100 };
@@ -210,7 +210,7 @@ fn next_steps_for_each_state() {
             &[],
         ),
         (
-            "the cap was reached by more than moving the blobs",
+            "the wrap count reached twice the number of rewraps",
             |facts| {
                 facts.policy.wraps_max = 100;
                 facts.wraps = WrapCounts { all: 200, moved: 100 };
@@ -218,17 +218,17 @@ fn next_steps_for_each_state() {
             &[MakeEpoch],
         ),
         (
-            "a slot was lost, the active KEK is in it",
+            "a lost HSM holds the active KEK",
             |facts| lose_hsm(facts, 3, 2, false),
             &[MakeEpoch],
         ),
         (
-            "a slot was lost, the KEK is a new one",
+            "an HSM was lost, and the KEK has been replaced",
             |facts| lose_hsm(facts, 3, 1, false),
             &[RotateExposed(NodeId(3))],
         ),
         (
-            "two slots were lost, one after another",
+            "two HSMs were lost, one after the other",
             |facts| {
                 lose_hsm(facts, 3, 1, true);
                 lose_hsm(facts, 4, 1, false);
@@ -236,18 +236,18 @@ fn next_steps_for_each_state() {
             &[RotateExposed(NodeId(4))],
         ),
         (
-            "a slot was lost, the KEK is new and not here",
+            "an HSM was lost, and this node has not imported the new KEK",
             |facts| {
                 lose_hsm(facts, 3, 1, false);
                 facts.keks_in_slot.clear();
             },
             &[Accept(Epoch(2))],
         ),
-        ("what was exposed is rotated", |facts| lose_hsm(facts, 3, 1, true), &[]),
+        ("all exposed keys have been rotated", |facts| lose_hsm(facts, 3, 1, true), &[]),
         ("every key was rotated", |facts| facts.succession = Some(restored_from(1, true)), &[]),
         ("the node moved", |facts| facts.moved = true, &[ReportAddress]),
         (
-            "a share waits for the slot",
+            "the KEK has not been imported yet",
             |facts| {
                 facts.keks_in_slot.clear();
                 facts.is_leader = false;
@@ -255,14 +255,14 @@ fn next_steps_for_each_state() {
             &[Accept(Epoch(2))],
         ),
         (
-            "a share is taken, the log does not know",
+            "the KEK is imported but not acknowledged",
             |facts| {
                 facts.epochs[0].acknowledged.remove(&ONE);
             },
             &[Acknowledge(Epoch(2))],
         ),
         (
-            "an epoch was made by somebody whom no operator signed for",
+            "the KEK was generated by an unverified member",
             |facts| {
                 facts.epochs[0].made_by = NodeId(9);
                 facts.keks_in_slot.clear();
@@ -278,17 +278,17 @@ fn next_steps_for_each_state() {
             &[Destroy(Epoch(1))],
         ),
         (
-            "a retired epoch was destroyed, the log does not know",
+            "a retired KEK was destroyed, but that is not reported yet",
             |facts| facts.epochs.insert(0, epoch(1, EpochState::Retired, &[], &[1, 2])),
             &[Destroy(Epoch(1))],
         ),
         (
-            "a retired epoch that was never here",
+            "this node never imported the retired KEK",
             |facts| facts.epochs.insert(0, epoch(1, EpochState::Retired, &[], &[2])),
             &[],
         ),
         (
-            "an abandoned epoch that was taken in",
+            "this node imported a KEK that was abandoned",
             |facts| {
                 facts.epochs.insert(0, epoch(1, EpochState::Abandoned, &[1, 2], &[]));
                 facts.keks_in_slot.insert(kek(1));
@@ -305,7 +305,7 @@ fn next_steps_for_each_state() {
             &[],
         ),
         (
-            "a member stands in the state that no operator signed for",
+            "a member record lacks operator signatures",
             |facts| {
                 admit(facts, 4);
                 facts.statements.remove(&NodeId(4));
@@ -313,7 +313,7 @@ fn next_steps_for_each_state() {
             &[],
         ),
         (
-            "a member was admitted, the slot is sick",
+            "a member was admitted, but the leader's HSM is unhealthy",
             |facts| {
                 admit(facts, 4);
                 facts.slot_healthy = false;
@@ -340,7 +340,7 @@ fn next_steps_for_each_state() {
             &[Promote(NodeId(4))],
         ),
         (
-            "the same, while another change of members is under way",
+            "no promotion during a joint configuration",
             |facts| {
                 admit(facts, 4);
                 facts.epochs[0] = epoch(2, EpochState::Active, &[1, 2, 3, 4], &[1, 2, 3, 4]);
@@ -361,7 +361,7 @@ fn next_steps_for_each_state() {
             &[],
         ),
         (
-            "a learner that is to stay one",
+            "a permanent learner",
             |facts| {
                 admit(facts, 4);
                 facts.members[3].role = MemberRole::Learner;
@@ -372,7 +372,7 @@ fn next_steps_for_each_state() {
             &[],
         ),
         (
-            "blobs are under an epoch that the new member can not open",
+            "keys are wrapped under a KEK that the new member lacks",
             |facts| {
                 draining(facts, 5, 0);
                 facts.raft.voters = nodes(&[1, 2]);
@@ -381,7 +381,7 @@ fn next_steps_for_each_state() {
             &[Rewrap(Epoch(1))],
         ),
         (
-            "what is left under it does not open at all",
+            "only damaged versions remain under the old KEK",
             |facts| {
                 draining(facts, 5, 5);
                 facts.raft.voters = nodes(&[1, 2]);
@@ -398,14 +398,14 @@ fn next_steps_for_each_state() {
             },
             &[],
         ),
-        ("nothing is under it any more", |facts| draining(facts, 0, 0), &[Retire(Epoch(1))]),
+        ("the old KEK no longer wraps any key", |facts| draining(facts, 0, 0), &[Retire(Epoch(1))]),
         (
             "a member was removed",
             |facts| facts.members[2].standing = MembershipState::Removed,
             &[RemoveFromRaft(NodeId(3)), MakeEpoch],
         ),
         (
-            "a member was removed, and its share is of no use any more",
+            "a member was removed, and has no copy of the latest KEK",
             |facts| {
                 facts.members[2].standing = MembershipState::Removed;
                 facts.epochs[0].shares.remove(&NodeId(3));
@@ -419,7 +419,7 @@ fn next_steps_for_each_state() {
             &[HandOver, MakeEpoch],
         ),
         (
-            "a cordoned member takes part",
+            "a cordoned member needs no action",
             |facts| facts.members[2].standing = MembershipState::Cordoned,
             &[],
         ),
@@ -447,7 +447,7 @@ fn leader_needs_every_kek_that_still_wraps_keys() {
     draining(&mut facts, 3, 0);
     assert!(facts.holds_required_keks());
     facts.keks_in_slot.remove(&kek(1));
-    assert!(!facts.holds_required_keks(), "blobs are still under the outgoing epoch");
+    assert!(!facts.holds_required_keks(), "the old KEK still wraps keys");
     facts.version_counts.insert(Epoch(1), VersionCounts { all: 0, damaged: 0 });
     assert!(facts.holds_required_keks());
     facts.keks_in_slot.remove(&kek(2));

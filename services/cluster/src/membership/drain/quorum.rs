@@ -177,25 +177,25 @@ mod tests {
     fn drain_is_allowed_only_if_a_quorum_remains() {
         use BlockReason::{NoVoterYet, Stopping, Unfit};
         for (case, voters, requester, expected) in [
-            ("all are there", "+ + +t", 3, DrainDecision::Allowed),
+            ("all voters are healthy", "+ + +t", 3, DrainDecision::Allowed),
             ("one is down", "x + +t", 3, waits(&[(1, Unfit)])),
-            ("one has no slot", "- + +t", 3, waits(&[(1, Unfit)])),
-            ("one was let go", "+ +g +t", 3, waits(&[(2, Stopping)])),
-            ("it went", "+ xg +t", 3, waits(&[(2, Stopping)])),
-            ("one is told too, and waits", "+ +t +t", 3, DrainDecision::Allowed),
-            ("it was let go before", "+ + +g", 3, DrainDecision::Allowed),
-            ("all are told", "+t +t +t", 3, DrainDecision::AllStopping),
-            ("all are told, and one went", "+t xg +t", 3, DrainDecision::AllStopping),
-            ("all that live are told", "x +t +t", 3, DrainDecision::AllStopping),
-            ("one that was let go still answers", "x +g +t", 3, DrainDecision::AllStopping),
-            ("it is alone", "+t", 1, DrainDecision::AllStopping),
-            ("of two one is never spared", "+ +t", 2, DrainDecision::Allowed),
-            ("one was let go, and answers still", "+g + +t", 3, waits(&[(1, Stopping)])),
-            ("of two, the other is down", "- +t", 2, waits(&[(1, Unfit)])),
+            ("one is unhealthy", "- + +t", 3, waits(&[(1, Unfit)])),
+            ("one may already stop", "+ +g +t", 3, waits(&[(2, Stopping)])),
+            ("one has already stopped", "+ xg +t", 3, waits(&[(2, Stopping)])),
+            ("another request is pending", "+ +t +t", 3, DrainDecision::Allowed),
+            ("a repeated request", "+ + +g", 3, DrainDecision::Allowed),
+            ("all are draining", "+t +t +t", 3, DrainDecision::AllStopping),
+            ("all are draining, one has stopped", "+t xg +t", 3, DrainDecision::AllStopping),
+            ("all live voters are draining", "x +t +t", 3, DrainDecision::AllStopping),
+            ("the other live voter may stop", "x +g +t", 3, DrainDecision::AllStopping),
+            ("a single voter", "+t", 1, DrainDecision::AllStopping),
+            ("two voters: waiting cannot help", "+ +t", 2, DrainDecision::Allowed),
+            ("one may stop but still responds", "+g + +t", 3, waits(&[(1, Stopping)])),
+            ("two voters, the other unhealthy", "- +t", 2, waits(&[(1, Unfit)])),
             ("five can spare two", "+ + +g + +t", 5, DrainDecision::Allowed),
-            ("and no third", "+ x +g + +t", 5, waits(&[(2, Unfit), (3, Stopping)])),
-            ("the one that asks is the sick one", "+ + -t", 3, DrainDecision::Allowed),
-            ("and another is down", "x + -t", 3, waits(&[(1, Unfit)])),
+            ("five cannot spare three", "+ x +g + +t", 5, waits(&[(2, Unfit), (3, Stopping)])),
+            ("the requester is unhealthy", "+ + -t", 3, DrainDecision::Allowed),
+            ("unhealthy, and another is down", "x + -t", 3, waits(&[(1, Unfit)])),
         ] {
             assert_eq!(
                 decide_drain(&[half(voters)], &[], NodeId(requester)),
@@ -211,6 +211,6 @@ mod tests {
         );
         let joint = [half("+ + +t"), half("+ + +t x x")];
         let expected = waits(&[(4, Unfit), (5, Unfit)]);
-        assert_eq!(decide_drain(&joint, &[], NodeId(3)), expected, "every half needs its quorum");
+        assert_eq!(decide_drain(&joint, &[], NodeId(3)), expected, "both voter sets need a quorum");
     }
 }

@@ -211,7 +211,8 @@ impl AdmissionHandler {
                 .filter(|member| member.standing == MembershipState::Removed)
                 .map(|member| member.node)
                 .collect();
-            // One token may admit the same slot again, after its member was removed.
+            // Ignore the joins of removed members, so that the same token can admit their HSM
+            // again.
             let is_of = |join: &Join| {
                 join.token == ticket.id
                     && !removed.contains(&join.node)

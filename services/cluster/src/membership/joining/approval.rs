@@ -29,6 +29,7 @@ impl JoinApprovals {
         Self { handles, roster, replacements }
     }
 
+    /// Lists the join requests, each with its enrolment record if it has one.
     pub async fn list(
         &self,
         invocation: &mut RequestContext,

@@ -386,9 +386,9 @@ mod tests {
         };
         let taken = |own| client.accept(pinned.clone(), admission(own)).is_ok();
         assert!(taken(member(&mine, &[&keys[0]])));
-        assert!(!taken(member(&mine, &[])), "nobody signed");
+        assert!(!taken(member(&mine, &[])), "no operator signature");
         let swapped = MemberStatement { enrolment: vec![9], ..mine.clone() };
         assert!(!taken(member(&swapped, &[&keys[0]])), "the enrolment key was swapped");
-        assert!(!taken(member(&statement(3), &[&keys[0]])), "it is about another node");
+        assert!(!taken(member(&statement(3), &[&keys[0]])), "the record is for another node");
     }
 }

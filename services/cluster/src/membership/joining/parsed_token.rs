@@ -150,7 +150,7 @@ mod tests {
         assert!(is_trusted(ours, &signed, &server.identity));
         assert!(!is_trusted(ours, &signed, &[2, 2]), "a stolen record, another key");
         let imposter = member(&server, &[&strangers[0]]);
-        assert!(!is_trusted(ours, &imposter, &server.identity), "signed by a stranger");
+        assert!(!is_trusted(ours, &imposter, &server.identity), "signed by an untrusted key");
         assert!(!is_trusted(&foreign.operators, &imposter, &server.identity), "other operators");
         let elsewhere = MemberStatement { lineage: Lineage([9; 16]), ..server.clone() };
         let elsewhere = member(&elsewhere, &[&keys[0]]);

@@ -69,6 +69,7 @@ impl JoinTokens {
         Ok(made.map(|token| (token, text)))
     }
 
+    /// Lists the join tokens, each with a flag that is `true` if it has an admission grant.
     pub async fn list(
         &self,
         invocation: &mut RequestContext,

@@ -35,7 +35,7 @@ impl ThrottledVerifier {
         kind: PayloadKind,
         verify: impl FnOnce() -> JoinResponse + Send + 'static,
     ) -> JoinResponse {
-        let later = || JoinResponse::Unavailable("signatures are verified once a second".into());
+        let later = || JoinResponse::Unavailable("too many signature checks: retry later".into());
         if !self.is_due(spki, kind) {
             return later();
         }
@@ -44,7 +44,7 @@ impl ThrottledVerifier {
         verified
             .ok()
             .and_then(Result::ok)
-            .unwrap_or_else(|| JoinResponse::Unavailable("it could not be verified".into()))
+            .unwrap_or_else(|| JoinResponse::Unavailable("the signature check did not complete".into()))
     }
 
     fn is_due(&self, spki: &[u8], kind: PayloadKind) -> bool {

@@ -16,11 +16,11 @@ fn seeds_are_trusted_until_the_state_contains_this_node() {
     let me = NodeId(3);
 
     let empty = trusted_peers(&pinned, me, NodeId(0), &[], &seeds, &none);
-    assert_eq!(nodes(&empty), [1, 2], "an unsigned seed is nobody");
+    assert_eq!(nodes(&empty), [1, 2], "an unsigned seed must not be trusted");
     let replaying = trusted_peers(&pinned, me, NodeId(0), &[signed(1)], &seeds, &none);
-    assert_eq!(nodes(&replaying), [1, 2], "the log is not at its admission yet");
+    assert_eq!(nodes(&replaying), [1, 2], "seeds apply until this node is in the state");
     let caught_up = trusted_peers(&pinned, me, NodeId(0), &[signed(1), signed(3)], &seeds, &none);
-    assert_eq!(nodes(&caught_up), [1, 3], "node 2 was in no state");
+    assert_eq!(nodes(&caught_up), [1, 3], "the state supersedes the seeds");
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn members_that_moved_are_where_the_configuration_says() {
     assert_eq!(address(2), "new:1");
     assert_eq!(roster.peer(NodeId(2)).unwrap().peer_address, "new:1");
     assert_eq!(roster.peers()[&NodeId(2)].peer_address, "new:1");
-    assert_eq!(address(1), before[&NodeId(1)].peer_address, "who did not move is where it was");
+    assert_eq!(address(1), before[&NodeId(1)].peer_address, "other addresses must not change");
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn signed_operator_change_updates_the_trusted_members() {
         OperatorsLink { signatures: signers.iter().map(sign).collect(), statement }
     };
     roster.introduce(std::slice::from_ref(&three));
-    assert_eq!(nodes(&roster.peers()), [1, 2], "who signed for it is nobody yet");
+    assert_eq!(nodes(&roster.peers()), [1, 2], "node 3's signers are not operators yet");
     let (a, b) = (&new[0], &new[1]);
     for few in [&[a, b][..], &[&old[0], a], &[&old[0]]] {
         roster.apply_operator_changes(&[link(&after.operators, few)]);
@@ -113,7 +113,7 @@ fn signed_operator_change_updates_the_trusted_members() {
     }
     roster.apply_operator_changes(&[link(&after.operators, &[&old[0], a, b])]);
     roster.introduce(&[three]);
-    assert_eq!(nodes(&roster.peers()), [1, 3], "node 2 is not stood by");
+    assert_eq!(nodes(&roster.peers()), [1, 3], "the new operators did not endorse node 2");
     assert_eq!(roster.pinned().operators, after.operators);
 }
 

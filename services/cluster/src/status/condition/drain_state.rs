@@ -108,7 +108,7 @@ mod tests {
         notice.request();
         notice.record_poll(NodeId(1));
         notice.record_poll(NodeId(2));
-        assert!(!notice.accept_grant_from(NodeId(1)), "another leads since");
+        assert!(!notice.accept_grant_from(NodeId(1)), "a newer leader has polled since");
         assert!(!notice.is_granted());
         assert!(notice.accept_grant_from(NodeId(2)));
         assert!(notice.is_granted());
@@ -120,12 +120,12 @@ mod tests {
         notice.record_poll(NodeId(1));
         notice.request();
         assert!(notice.accept_grant_from(NodeId(1)));
-        let almost = DRAIN_REQUEST_TTL.checked_sub(Duration::from_millis(1)).expect("it is longer");
+        let almost = DRAIN_REQUEST_TTL.checked_sub(Duration::from_millis(1)).expect("the TTL exceeds 1 ms");
         tokio::time::advance(almost).await;
         assert!(notice.is_granted());
         tokio::time::advance(Duration::from_millis(1)).await;
         assert!(!notice.is_granted() && !notice.is_requested());
         notice.request();
-        assert!(!notice.is_granted(), "it is asked anew");
+        assert!(!notice.is_granted(), "a new request needs a new grant");
     }
 }

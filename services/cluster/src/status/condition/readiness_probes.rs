@@ -61,21 +61,21 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn node_is_out_of_rotation_after_failed_probes_or_without_probes() {
         let steering = ReadinessProbes::default();
-        assert!(steering.is_out_of_rotation(), "nobody asks");
+        assert!(steering.is_out_of_rotation(), "no probes have arrived");
         steering.record(true);
         assert!(!steering.is_out_of_rotation());
         steering.record(false);
         advance(PROPAGATION_DELAY).await;
-        assert!(!steering.is_out_of_rotation(), "one refusal may be chance");
+        assert!(!steering.is_out_of_rotation(), "one failure is below the threshold");
         steering.record(false);
-        assert!(!steering.is_out_of_rotation(), "it takes a moment until all know");
+        assert!(!steering.is_out_of_rotation(), "the change has not propagated yet");
         advance(PROPAGATION_DELAY).await;
         assert!(steering.is_out_of_rotation());
         steering.record(false);
-        assert!(steering.is_out_of_rotation(), "and it stays so");
+        assert!(steering.is_out_of_rotation(), "further failures change nothing");
         steering.record(true);
-        assert!(!steering.is_out_of_rotation(), "it was sent callers again");
+        assert!(!steering.is_out_of_rotation(), "a successful probe restores routing");
         advance(PROBE_IDLE_TIMEOUT + PROPAGATION_DELAY).await;
-        assert!(steering.is_out_of_rotation(), "whoever asked is gone");
+        assert!(steering.is_out_of_rotation(), "the probes have stopped");
     }
 }
