@@ -109,7 +109,7 @@ impl Problem {
     fn log(&self, request_id: &str) {
         let code = self.body.code.as_str();
         if let Some(cause) = &self.cause {
-            error!(request_id, code, %cause, "a request failed on our side");
+            error!(request_id, code, %cause, "a request failed with an internal error");
         } else if self.body.status >= 500 {
             warn!(request_id, code, "a request could not be served");
         }
@@ -262,7 +262,7 @@ fn permission_message(action: Action) -> String {
 }
 
 /// The message for a cryptographic failure. It depends only on the action, so it hides the cause.
-#[expect(clippy::wildcard_enum_match_arm, reason = "all others have an `aad`, or open nothing")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "other actions use the default message")]
 fn cryptographic_failure_message(action: Action) -> &'static str {
     match action {
         Action::ImportKey => {
@@ -347,7 +347,7 @@ pub(crate) fn overloaded(overload: Overload) -> wire::Problem {
 }
 
 impl From<Error> for ApiError {
-    #[expect(clippy::wildcard_enum_match_arm, reason = "the problem of an error names them all")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "`Problem::from` matches every variant")]
     fn from(error: Error) -> Self {
         match error {
             Error::NotLeader { leader } => Self::NotLeader { leader },
@@ -412,7 +412,7 @@ impl From<Error> for Problem {
 #[cfg(test)]
 pub(crate) fn status_and_detail(error: ApiError) -> (u16, String) {
     let (ApiError::BadRequest(problem) | ApiError::Problem(problem)) = error else {
-        panic!("no problem: {error:?}")
+        panic!("expected a problem, got {error:?}")
     };
     (problem.body.status, problem.body.detail.unwrap_or_default())
 }

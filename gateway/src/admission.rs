@@ -66,10 +66,12 @@ pub struct LegacyMetadata {
 }
 
 impl<N: Node> Gateway<N> {
+    /// Creates a gateway with its own memory budget for the bodies of unauthenticated requests.
     pub fn new(dispatcher: Dispatcher<N>) -> Self {
         Self { dispatcher, body_budget: Arc::new(Semaphore::new(UNAUTHENTICATED_BODY_BUDGET)) }
     }
 
+    /// The dispatcher to which handlers pass their admitted requests.
     pub fn dispatcher(&self) -> &Dispatcher<N> {
         &self.dispatcher
     }

@@ -79,7 +79,7 @@ pub struct Dispatcher<N> {
 
 impl<N> std::fmt::Debug for Dispatcher<N> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Edge").field("options", &self.options).finish_non_exhaustive()
+        f.debug_struct("Dispatcher").field("options", &self.options).finish_non_exhaustive()
     }
 }
 
@@ -90,6 +90,7 @@ enum AttemptOutcome {
 }
 
 impl<N: Node> Dispatcher<N> {
+    /// Creates a dispatcher for the local `node`, which reaches other nodes through `forwarder`.
     pub fn new(node: N, forwarder: Arc<dyn Forwarder>, options: GatewayOptions) -> Self {
         let failures = Arc::new(FailedLogins::new(options.failures_max));
         Self { node: Arc::new(node), forwarder, options, legacy: Arc::default(), failures }

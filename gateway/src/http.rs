@@ -92,6 +92,7 @@ impl StreamProtocol for HttpServer {
 }
 
 impl HttpServer {
+    /// Creates a server for `router`, with the timeouts and the stream limit from `options`.
     pub fn new(router: Router, protocol: impl HttpProtocol, options: &ServeOptions) -> Self {
         Self {
             router,
@@ -117,7 +118,7 @@ impl HttpServer {
         let result = tokio::select! {
             result = session.as_mut() => Some(result),
             reason = connection.closing() => match reason {
-                CloseReason::HeadTimeout => return debug!("the head of a request took too long"),
+                CloseReason::HeadTimeout => return debug!("timed out reading request headers"),
                 // HTTP/1.1 can announce the close only in a response, so wait for one more request.
                 CloseReason::Reconnect if !is_http2 => {
                     timeout(LAST_REQUEST_GRACE, session.as_mut()).await.ok()

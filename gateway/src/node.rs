@@ -107,6 +107,7 @@ pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
         Vec::new()
     }
 
+    /// Executes the request on the local node, without forwarding it.
     fn serve<'a>(
         &'a self,
         node: &'a N,
@@ -125,6 +126,7 @@ pub type EncodedFuture<'a> = Pin<Box<dyn Future<Output = Option<Encoded>> + Send
 pub trait Node: Clone + Send + Sync + 'static {
     fn id(&self) -> NodeId;
 
+    /// Subscribes to the current Raft term and leader, which is `None` while no leader is known.
     fn watch_leader(&self) -> watch::Receiver<Option<(u64, NodeId)>>;
 
     /// The address at which `node` serves the public API.
@@ -153,6 +155,8 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// Whether the cluster has an audit log.
     fn is_audited(&self) -> bool;
 
+    /// Writes, on the leader, the audit record of a request that a gateway serves or rejects
+    /// itself.
     fn record<'a>(
         &'a self,
         record: &'a Record,
@@ -168,5 +172,6 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// The time since this node last had contact with a leader, or `None` if it never had any.
     fn leader_contact_age(&self) -> Option<Duration>;
 
+    /// Decodes and serves a request that another node forwarded.
     fn serve<'a>(&'a self, body: Decoder<'a>, context: RequestContext) -> EncodedFuture<'a>;
 }

@@ -69,10 +69,11 @@ pub struct MockCluster {
 
 impl std::fmt::Debug for MockCluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cluster").field("done", &self.done()).finish_non_exhaustive()
+        f.debug_struct("MockCluster").field("executed", &self.done()).finish_non_exhaustive()
     }
 }
 
+/// A fault that affects the requests forwarded to one mock node.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Fault {
     /// The node is unreachable.
@@ -86,6 +87,7 @@ pub enum Fault {
 }
 
 impl MockCluster {
+    /// Creates a cluster in which the node with id `leader`, if any, is the leader.
     pub fn new(leader: Option<u64>) -> Arc<Self> {
         let cluster = Arc::new(Self {
             leader: watch::Sender::new(leader.map(|leader| (1, NodeId(leader)))),
@@ -108,12 +110,12 @@ impl MockCluster {
             };
             (NodeId(id), Dispatcher::new(member.clone(), Arc::new(member), options))
         });
-        assert!(cluster.dispatchers.set(dispatchers.collect()).is_ok(), "they are made once");
+        assert!(cluster.dispatchers.set(dispatchers.collect()).is_ok(), "dispatchers already set");
         cluster
     }
 
     pub fn dispatcher(&self, node: u64) -> &Dispatcher<MockNode> {
-        &self.dispatchers.get().expect("they are made with it")[&NodeId(node)]
+        &self.dispatchers.get().expect("`new` sets the dispatchers")[&NodeId(node)]
     }
 
     /// Creates a gateway in front of a node's dispatcher.
@@ -141,6 +143,7 @@ impl MockCluster {
         self.leader.send_modify(|now| *now = Some((now.map_or(1, |(t, _)| t) + 1, NodeId(leader))));
     }
 
+    /// Leaves the cluster without a leader.
     pub fn lose_leader(&self) {
         self.leader.send_replace(None);
     }
@@ -165,10 +168,12 @@ impl MockCluster {
         self.unauthenticated.lock().unwrap().clone()
     }
 
+    /// Applies `fault` to all requests that are forwarded to `node` from now on.
     pub fn inject_fault(&self, node: u64, fault: Fault) {
         self.faults.lock().unwrap().insert(NodeId(node), fault);
     }
 
+    /// Removes all injected faults.
     pub fn heal(&self) {
         self.faults.lock().unwrap().clear();
     }
@@ -178,7 +183,7 @@ impl MockCluster {
         &self,
         program: impl Fn(NodeId, Bytes) -> ForwardFuture<'static> + Send + Sync + 'static,
     ) {
-        assert!(self.legacy.set(Box::new(program)).is_ok(), "there is one older program");
+        assert!(self.legacy.set(Box::new(program)).is_ok(), "a legacy handler is already set");
     }
 
     /// The node and operation id of each executed request, in order.
@@ -275,7 +280,7 @@ impl Node for MockNode {
             && !self.cluster.lagging.lock().unwrap().contains(&self.id)
     }
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "nothing else is asked here")]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the mock supports only these actions")]
     fn serve<'a>(&'a self, body: Decoder<'a>, context: RequestContext) -> EncodedFuture<'a> {
         let action = context.action;
         match action {
@@ -360,7 +365,7 @@ mock_requests! {
     Once: TransferLeader Once = |node, context| ready(act(node, context));
     RevokeOwnToken: RevokeToken Change = |node, context| ready(revoke_own_token(node, context));
     MakeSecret: CreateToken Change = |node, context| ready(make_secret(node, context));
-    CutOff: ShowKey Read = |_node, _invocation| cut_off();
+    CutOff: ShowKey Read = |_node, _context| cut_off();
     Panics: DisableKey Change = |node, context| async { panicked(node, context) };
     UnknownToLeader: MakeSnapshot Read = |node, context| ready(act(node, context));
 }
@@ -447,5 +452,5 @@ async fn cut_off() -> Result<NodeId, Error> {
 
 fn panicked(member: &MockNode, context: &RequestContext) -> Result<NodeId, Error> {
     act(member, context)?;
-    panic!("in the middle of a request")
+    panic!("injected panic in a request handler")
 }

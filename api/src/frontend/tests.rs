@@ -86,7 +86,7 @@ fn nodes(leader: u64) -> Arc<TestNodes> {
     let older = routers.clone();
     cluster.set_legacy_handler(move |to, request| {
         let travels = String::from_utf8_lossy(&request).contains(TOKEN);
-        assert!(!travels, "an older member is shown a digest");
+        assert!(!travels, "a legacy node must get the token's hash, not the token");
         let router = older[&to.0].clone();
         Box::pin(async move { Ok(serve_forwarded(&router, request).await) })
     });
@@ -96,12 +96,12 @@ fn nodes(leader: u64) -> Arc<TestNodes> {
 fn router(gateway: Gateway<MockNode>) -> Router {
     RouteTable::default()
         .on(post("/v1/keys/{name}/rotate", Action::RotateKey, "A change"), change)
-        .on(post("/v1/use", Action::Encrypt, "A use"), make_use)
+        .on(post("/v1/use", Action::Encrypt, "An operation"), make_use)
         .on(get("/v1/read", Action::ListKeys, "A read"), read)
-        .on(post("/v1/echo", Action::CreateKey, "What came"), echo)
+        .on(post("/v1/echo", Action::CreateKey, "An echo"), echo)
         .on(get("/v1/stale", Action::ShowKey, "A read that may be stale"), whoami)
         .on(post("/v1/auth/login", Action::Login, "A login"), log_in)
-        .on(get("/v1/sys/who", Action::Live, "Of the node"), whoami)
+        .on(get("/v1/sys/who", Action::Live, "A public probe"), whoami)
         .router(RestFrontend::new(gateway))
 }
 
@@ -161,7 +161,7 @@ async fn any_node_serves_any_call() {
             assert_eq!(response.headers["etag"], "\"7\"");
         }
         let response = nodes.call(node, "GET /v1/stale?consistency=stale").await;
-        assert_eq!(response.body["by"], node, "a stale read stays");
+        assert_eq!(response.body["by"], node, "a stale read must not be forwarded");
         assert_eq!(nodes.call(node, "GET /v1/sys/who").await.body["by"], node);
         let response = nodes.call(node, "POST /v1/use?dry_run=true").await;
         assert_eq!(response.body, serde_json::json!({ "dry_run": true }));
@@ -299,7 +299,7 @@ async fn unauthenticated_bodies_share_a_memory_budget() {
     }
     let response = held.join_next().await.unwrap().unwrap();
     assert!(response.is(429, "rate_limited"), "{response:?}");
-    assert_eq!(nodes.call(1, CHANGE).await.status, 200, "those who are known go on");
+    assert_eq!(nodes.call(1, CHANGE).await.status, 200, "authenticated callers must still be served");
     held.shutdown().await;
 }
 

@@ -88,7 +88,7 @@ pub(crate) fn decode(payload: &Bytes) -> LegacyOutcome {
 /// Concatenates a header and a body. The body may contain a plaintext, so the buffer is zeroized on
 /// drop.
 pub(crate) fn frame(head: &impl Serialize, body: &[u8]) -> Bytes {
-    let head = postcard::to_stdvec(head).expect("a head is plain data");
+    let head = postcard::to_stdvec(head).expect("the header is serializable");
     let mut payload = Zeroizing::new(Vec::with_capacity(head.len() + body.len()));
     payload.extend_from_slice(&head);
     payload.extend_from_slice(body);
@@ -117,7 +117,7 @@ mod tests {
         let reply = Reply { index: Some(4), replayed: true, ..Reply::dry_run() }.with_revision(2);
         let LegacyOutcome::Answered(decoded) = decode(&encode(&LegacyOutcome::Answered(reply)))
         else {
-            panic!("an answer")
+            panic!("expected a response")
         };
         assert_eq!(
             (decoded.status.as_u16(), decoded.index, decoded.revision),
@@ -134,7 +134,7 @@ mod tests {
         ] {
             match decode(&encode(&LegacyOutcome::Failed(failed))) {
                 LegacyOutcome::Failed(decoded) => assert_eq!(decoded, expected),
-                LegacyOutcome::Answered(_) => panic!("{failed:?} is no answer"),
+                LegacyOutcome::Answered(_) => panic!("{failed:?} must not decode as a response"),
             }
         }
         for broken in [&b""[..], &[9], &[0, 1]] {

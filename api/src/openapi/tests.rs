@@ -123,7 +123,7 @@ fn every_reference_leads_somewhere_and_ids_are_unique() {
     assert!(references.len() > 50);
     for reference in references {
         let pointer = reference.strip_prefix('#').unwrap();
-        assert!(document.pointer(pointer).is_some(), "{reference} leads nowhere");
+        assert!(document.pointer(pointer).is_some(), "{reference} does not resolve");
     }
     let unique: BTreeSet<&String> = ids.iter().collect();
     assert_eq!(unique.len(), ids.len());
@@ -244,7 +244,7 @@ fn request_fields_declare_their_limits() {
                 texts += 1;
                 let limited =
                     ["pattern", "maxLength", "enum"].iter().any(|limit| value.get(limit).is_some());
-                assert!(limited, "{name}.{field} says no limit");
+                assert!(limited, "{name}.{field} declares no limit");
             }
         }
     }

@@ -71,7 +71,7 @@ async fn the_reference_has_every_operation_and_every_schema() {
     }
     let links = page.split("href=\"#").skip(1).filter_map(|rest| rest.split('"').next());
     for target in links {
-        assert!(page.contains(&format!("id=\"{target}\"")), "#{target} leads nowhere");
+        assert!(page.contains(&format!("id=\"{target}\"")), "#{target} is a broken link");
     }
 }
 

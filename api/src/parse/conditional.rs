@@ -219,11 +219,11 @@ mod tests {
         let any = headers(&IF_NONE_MATCH, &["*"]);
         let none = Precondition::default;
         assert_eq!(for_change(&any, &change).unwrap(), Precondition::never());
-        assert_eq!(for_change(&any, &create).unwrap(), none(), "it makes what is not there");
+        assert_eq!(for_change(&any, &create).unwrap(), none(), "a new resource has no ETag yet");
         let seen = headers(&IF_NONE_MATCH, &["W/\"17\""]);
         let others = Precondition { any_of: None, none_of: vec![Revision(17)] };
         assert_eq!(for_change(&seen, &change).unwrap(), others);
-        assert_eq!(for_change(&seen, &encrypt).unwrap(), none(), "a use selects no representation");
+        assert_eq!(for_change(&seen, &encrypt).unwrap(), none(), "encryption has no ETag");
     }
 
     #[test]
@@ -271,8 +271,8 @@ mod tests {
             assert_eq!(read(name.clone(), value, key()), status, "{name}: {value}");
         }
         let missing = key().status(StatusCode::NOT_FOUND);
-        assert_eq!(read(IF_MATCH, "\"3\"", missing), 404, "a refusal comes first");
+        assert_eq!(read(IF_MATCH, "\"3\"", missing), 404, "an error takes precedence");
         let list = Reply::document(b"{}"[..].into());
-        assert_eq!(read(IF_NONE_MATCH, "\"17\"", list), 200, "what has no ETag matches none");
+        assert_eq!(read(IF_NONE_MATCH, "\"17\"", list), 200, "a list has no ETag to match");
     }
 }

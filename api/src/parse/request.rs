@@ -180,7 +180,7 @@ pub(crate) fn namespace(path: &Pairs) -> Result<Namespace, ApiError> {
 /// execute the request for real.
 fn parse_query(route: &Route, query: Option<&str>) -> Result<Pairs, ApiError> {
     let Some(query) = query.filter(|query| !query.is_empty()) else { return Ok(Pairs::new()) };
-    let uri: Uri = format!("/?{query}").parse().expect("it was the query of a URI");
+    let uri: Uri = format!("/?{query}").parse().expect("the query came from a valid URI");
     let Query(pairs) = Query::<Pairs>::try_from_uri(&uri)
         .map_err(|_| ApiError::malformed("the query string is not form-encoded"))?;
     for (at, (name, value)) in pairs.iter().enumerate() {

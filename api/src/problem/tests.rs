@@ -84,7 +84,7 @@ fn a_denial_names_the_required_role() {
 #[test]
 fn already_done_includes_the_created_id() {
     let ApiError::Problem(problem) = ApiError::from(Error::AlreadyDone { id: "7f".into() }) else {
-        panic!("a problem")
+        panic!("expected a problem")
     };
     let body: serde_json::Value = serde_json::from_slice(&problem.reply("r").body).unwrap();
     assert_eq!(body["id"], "7f");

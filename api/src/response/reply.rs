@@ -49,6 +49,7 @@ pub(crate) enum HeaderHint {
     Credential,
 }
 
+/// A buffered response, with the values that become its HTTP headers.
 #[derive(Clone, Debug)]
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,
@@ -109,8 +110,8 @@ impl Reply {
     }
 
     pub(crate) fn problem(problem: &wire::Problem, retry_after: Option<u32>) -> Self {
-        let status = StatusCode::from_u16(problem.status).expect("the catalogue holds real codes");
-        let body = serde_json::to_vec(problem).expect("a problem is strings and numbers");
+        let status = StatusCode::from_u16(problem.status).expect("a problem has a valid HTTP status");
+        let body = serde_json::to_vec(problem).expect("a problem is serializable");
         Self { is_problem: true, retry_after, ..Self::new(status, body.into()) }
     }
 
@@ -155,7 +156,7 @@ impl Reply {
         }
         if let Some(revision) = self.revision {
             let etag = HeaderValue::try_from(format!("\"{revision}\""));
-            headers.insert(ETAG, etag.expect("digits in quotes are a header"));
+            headers.insert(ETAG, etag.expect("a quoted number is a valid header value"));
         }
         if self.replayed {
             headers.insert(REPLAYED, HeaderValue::from_static("true"));

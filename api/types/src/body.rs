@@ -117,7 +117,7 @@ mod tests {
         let batch = |item: &str| format!(r#"{{"batch":[{}]}}"#, vec![item; 100_000].join(","));
         for item in ["1", r#"{"ciphertext":""}"#] {
             let items = parse_items::<crate::Decrypt>(batch(item).as_bytes());
-            let Ok(Input::Batch { batch }) = items else { panic!("it is a batch of {item}") };
+            let Ok(Input::Batch { batch }) = items else { panic!("expected a batch of {item}") };
             assert_eq!(batch.len(), crate::BATCH_MAX + 1);
         }
     }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Algorithm, KeyState};
 
+/// The page size of a list request that does not set `page_size`.
 pub const PAGE_SIZE_DEFAULT: u32 = 100;
 
 /// The query parameters of a list request.

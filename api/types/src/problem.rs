@@ -37,6 +37,7 @@ pub struct Problem {
 }
 
 impl Problem {
+    /// Creates a problem with the status, title and help URL of `code`.
     pub fn new(code: Code) -> Self {
         Self {
             r#type: format!("{HELP_PATH}{}", code.as_str().replace('_', "-")),
@@ -51,6 +52,7 @@ impl Problem {
         }
     }
 
+    /// Sets the human-readable explanation of the error.
     #[must_use]
     pub fn detail(self, detail: impl Into<String>) -> Self {
         Self { detail: Some(detail.into()), ..self }
@@ -110,10 +112,12 @@ words! {
 }
 
 impl Code {
+    /// The HTTP status of responses with this error code.
     pub const fn status(self) -> u16 {
         self.status_and_title().0
     }
 
+    /// A short, fixed description of this error code.
     pub const fn title(self) -> &'static str {
         self.status_and_title().1
     }

@@ -110,7 +110,7 @@ fn a_patch_distinguishes_absent_from_null() {
         round_trip::<UpdateKey>(&json!({"rotation": null, "labels": {"a": "1", "b": null}}));
     assert_eq!(patch.rotation, Patch::Clear);
     assert_eq!(patch.description, Patch::Keep);
-    let Patch::Set(labels) = patch.labels else { panic!("labels are set") };
+    let Patch::Set(labels) = patch.labels else { panic!("expected labels to be set") };
     assert_eq!(labels["b"], None);
     let settings = round_trip::<SettingsPatch>(&json!({"min_destruction_after": "36h"}));
     assert_eq!(settings.idempotency_window, Patch::Keep);
@@ -129,7 +129,7 @@ fn one_item_or_a_batch() {
     let answer = round_trip::<Answer<wire::Plaintext>>(&json!({"results": [
         {"plaintext": "aGk=", "key": "a", "version": 1}, {"problem": problem},
     ]}));
-    let Answer::Batch { results } = answer else { panic!("a batch") };
+    let Answer::Batch { results } = answer else { panic!("expected a batch") };
     assert!(matches!(results[1], Outcome::Failed { .. }));
     assert!(matches!(
         round_trip(&json!({"plaintext": "aGk=", "key": "a", "version": 1})),

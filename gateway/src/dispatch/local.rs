@@ -21,6 +21,7 @@ use crate::services::Services;
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Dispatcher<Services> {
+    /// The local node's health, as reported to unauthenticated probes.
     pub fn health(&self) -> NodeHealth {
         self.node().cluster.condition.health()
     }
@@ -57,19 +58,25 @@ impl Dispatcher<Services> {
         Ok(self.node().keys.published(namespace)?)
     }
 
+    /// The issuers that support interactive login, according to the local state.
     pub fn login_issuers(&self) -> Result<LoginIssuers, GatewayError> {
         Ok(self.node().access.login_issuers()?)
     }
 
+    /// Whether the TLS listener should request client certificates.
     pub fn wants_certificates(&self) -> bool {
         self.node().access.wants_certificates()
     }
 
+    /// Catches up with the leader, and returns the values that operators must sign to recover
+    /// access.
     pub async fn next_recovery(&self) -> Result<access_service::RecoveryParameters, GatewayError> {
         self.catch_up(Instant::now(), Instant::now() + ADMIN_TIMEOUT).await?;
         Ok(self.node().access.next_recovery()?)
     }
 
+    /// Creates an admin token that is authorized by the operators' signatures, for the admin
+    /// socket.
     pub async fn recover_access(
         &self,
         consent: OperatorConsent,

@@ -73,7 +73,7 @@ pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError
 
 fn write(value: &impl Serialize, to: &mut impl Write) {
     let mut serializer = Serializer::new(to).with_struct_map().with_bytes(BytesMode::ForceAll);
-    value.serialize(&mut serializer).expect("it is plain data, written to memory");
+    value.serialize(&mut serializer).expect("serializing a message to memory cannot fail");
 }
 
 /// A writer that only counts bytes.
@@ -113,13 +113,13 @@ mod tests {
     fn members_of_two_releases_understand_each_other() {
         let before = Before { bytes: vec![200; 100] };
         let encoded = encode(&before);
-        assert_eq!(encoded.len(), encoded.capacity(), "it was reserved at once");
-        assert!(encoded.len() < 120, "bytes are bytes: {}", encoded.len());
+        assert_eq!(encoded.len(), encoded.capacity(), "the buffer must have the exact size");
+        assert!(encoded.len() < 120, "bytes must be encoded as binary: {}", encoded.len());
         let read: After = decode(&encoded).unwrap();
         assert_eq!(read, After { bytes: before.bytes.clone(), more: None });
         assert_eq!(decode::<Before>(&encode(&read)).unwrap(), before);
         let more = After { more: Some(1), ..read };
-        assert_eq!(decode::<Before>(&encode(&more)).unwrap(), before, "an answer says more");
+        assert_eq!(decode::<Before>(&encode(&more)).unwrap(), before, "unknown fields must be ignored");
     }
 
     #[test]

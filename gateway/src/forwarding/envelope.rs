@@ -155,7 +155,7 @@ pub async fn serve_forwarded<N: Node>(node: &N, from: NodeId, payload: Bytes) ->
         None => None,
     };
     Bytes::from_owner(response.unwrap_or_else(|| {
-        tracing::warn!("a forwarded request is not known here: its sender runs a newer version");
+        tracing::warn!("cannot decode a forwarded request: its sender may run a newer version");
         not_served()
     }))
 }

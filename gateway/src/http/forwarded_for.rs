@@ -84,7 +84,7 @@ mod tests {
                 (source, is_forwarded),
                 "{peer} {reported:?}"
             );
-            assert_eq!(found.certificates.is_empty(), is_forwarded, "the proxy's is not passed on");
+            assert_eq!(found.certificates.is_empty(), is_forwarded, "a proxy's certificate must be dropped");
         }
     }
 

@@ -8,7 +8,7 @@ use hyper::body::{Body, Frame, SizeHint};
 /// A response body that holds `guard` until the body is dropped.
 pub(super) struct GuardedBody<B, H> {
     pub(super) body: B,
-    #[expect(dead_code, reason = "it is dropped with the answer")]
+    #[expect(dead_code, reason = "held only to be dropped with the response body")]
     pub(super) guard: H,
 }
 

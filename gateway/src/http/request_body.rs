@@ -18,6 +18,7 @@ pub struct HttpBody {
 }
 
 impl HttpBody {
+    /// Wraps a request's body, and takes its declared length from the `Content-Length` header.
     pub fn new(head: &Parts, body: Body) -> Self {
         let is_ignored = matches!(head.method, Method::GET | Method::HEAD | Method::DELETE);
         let declared_len = match head.headers.get(CONTENT_LENGTH) {

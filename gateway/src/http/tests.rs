@@ -102,7 +102,7 @@ type Http2 = hyper::client::conn::http2::SendRequest<Body>;
 
 /// Awaits a future, and fails the test if that takes more than ten seconds.
 async fn with_timeout<T>(awaited: impl Future<Output = T>) -> T {
-    timeout(Duration::from_secs(10), awaited).await.expect("it comes")
+    timeout(Duration::from_secs(10), awaited).await.expect("timed out")
 }
 
 async fn get_http2(sender: &mut Http2, path: &str) {
@@ -296,10 +296,10 @@ async fn a_connection_close_header_closes_the_connection() {
         let request = Request::get(format!("https://localhost{path}")).body(Body::empty()).unwrap();
         let response = sender.send_request(request).await.unwrap();
         assert_eq!(response.status(), 200);
-        assert!(!response.headers().contains_key(CONNECTION), "HTTP/2 knows no such header");
+        assert!(!response.headers().contains_key(CONNECTION), "HTTP/2 forbids this header");
         drop(response);
         if !stays {
-            timeout(Duration::from_secs(5), ended).await.expect("it is closed").unwrap().unwrap();
+            timeout(Duration::from_secs(5), ended).await.expect("still open").unwrap().unwrap();
             break;
         }
         assert!(!ended.is_finished());
@@ -391,11 +391,11 @@ async fn unread_responses_do_not_exhaust_the_unauthenticated_limit() {
             [(); 4].map(|()| sender.send_request(with_token().body(Body::empty()).unwrap()));
         for response in pending {
             let response = response.await.unwrap();
-            assert_eq!(response.status(), 200, "beside {} answers", untaken.len());
+            assert_eq!(response.status(), 200, "with {} unread responses", untaken.len());
             untaken.push((sender.clone(), response));
         }
     }
     let wide = with_token().header("x-padding", "x".repeat(9000)).body(Body::empty()).unwrap();
     let refused = server.over_http2().await.0.send_request(wide).await.unwrap();
-    assert_eq!(refused.status(), 431, "room is short");
+    assert_eq!(refused.status(), 431, "the listener must be under pressure");
 }

@@ -83,7 +83,7 @@ pub async fn serve(
     shared.draining.send_replace(true);
     tasks.close();
     if timeout(options.drain_timeout, tasks.wait()).await.is_err() {
-        warn!("some requests were still under way at the end of the drain");
+        warn!("the drain timed out while requests were still in progress");
     }
 }
 

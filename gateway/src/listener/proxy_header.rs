@@ -36,7 +36,7 @@ enum ProxyHeaderError {
     Command(u8),
     #[error("the PROXY header has the unknown family and protocol {0:#04x}")]
     Family(u8),
-    #[error("the PROXY header announces {0} bytes, and {BLOCK_BYTES_MAX} are allowed")]
+    #[error("the PROXY header declares {0} bytes, but must have at most {BLOCK_BYTES_MAX}")]
     Long(usize),
     #[error("the PROXY header has {0} bytes, too few for its addresses")]
     Short(usize),

@@ -128,7 +128,7 @@ mod tests {
         assert_eq!(taken.each_ref().map(Vec::len), [256, 128, 128]);
         assert!(
             limiter.admit(RequestLoad { has_credential: false, ..FIRST_REQUEST }).is_ok(),
-            "a probe"
+            "a health probe must be admitted"
         );
         drop(taken);
         assert_eq!(

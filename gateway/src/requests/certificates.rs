@@ -119,7 +119,7 @@ impl ServiceRequest for StoreCertificate {
     }
 }
 
-/// Lists the certificates.
+/// Lists the certificate chains that are stored with a key.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListCertificates {

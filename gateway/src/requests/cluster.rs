@@ -175,7 +175,7 @@ impl ServiceRequest for PinRecoveryKit {
     }
 }
 
-/// Drops a recovery kit.
+/// Unregisters a recovery kit, so that new KEKs are no longer wrapped to it.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct DropRecoveryKit {

@@ -12,7 +12,7 @@ use super::sealing::{self, Recipient, SecretOutput};
 use crate::node::RequestKind;
 use crate::services::Services;
 
-/// Creates a machine.
+/// Creates a machine identity, which is a workload that logs in with a secret.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct CreateMachine {
@@ -87,7 +87,7 @@ impl ServiceRequest for ShowMachine {
     }
 }
 
-/// Revokes a machine.
+/// Revokes a machine identity, with its secrets, sessions and role bindings.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct RevokeMachine {

@@ -53,7 +53,7 @@ impl ServiceRequest for CreateJoinToken {
     }
 }
 
-/// Lists the join tokens.
+/// Lists the join tokens. The `bool` of each is true if it admits nodes without an approval.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ListJoinTokens {}
@@ -236,7 +236,7 @@ impl ServiceRequest for CordonNode {
     }
 }
 
-/// Uncordons a node.
+/// Allows a cordoned node to become leader again.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct UncordonNode {

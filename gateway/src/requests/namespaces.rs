@@ -101,7 +101,7 @@ impl ServiceRequest for UpdateNamespace {
     }
 }
 
-/// Freezes a namespace.
+/// Freezes a namespace, which blocks its cryptographic operations and all changes but revocations.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct FreezeNamespace {}

@@ -52,6 +52,7 @@ pub(crate) fn batch_errors(results: &mut BatchResults) -> Vec<&mut Error> {
 }
 
 impl Recipient {
+    /// Creates a recipient from a raw public key. Secrets sealed to it are bound to `aad`.
     pub fn new(public: Vec<u8>, aad: &[u8]) -> Self {
         Self { public, aad_digest: crypto::sha256(aad) }
     }

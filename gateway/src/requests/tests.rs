@@ -26,7 +26,7 @@ fn assert_rejects_unknown_fields<A: DeserializeOwned + Serialize + Debug>(typed:
         newer.pointer_mut(&place).unwrap()["of_a_later_release"] = json!(true);
         assert!(
             serde_json::from_value::<A>(newer).is_err(),
-            "{typed:?} takes anything at {place:?}"
+            "{typed:?} accepts an unknown field at {place:?}"
         );
     }
 }

@@ -109,7 +109,7 @@ async fn errors_distinguish_no_leader_from_outcome_unknown() {
     assert_eq!(mute.dispatcher(1).send(&dry(), &Change {}).await, NO_LEADER);
     let before = mute.done().len();
     assert_eq!(send(&mute, 1, &Once {}).await, UNKNOWN);
-    assert_eq!(mute.done().len(), before + 1, "what would happen twice is told once");
+    assert_eq!(mute.done().len(), before + 1, "a non-idempotent request must not be retried");
 }
 
 #[tokio::test]
@@ -123,13 +123,13 @@ async fn a_partitioned_leader_counts_against_the_wait_budget() {
 #[tokio::test]
 async fn a_caller_may_ask_where_the_leader_is() {
     let cluster = MockCluster::new(Some(2));
-    let result = RequestMetadata { routing: Routing::Redirect, ..request() };
+    let redirect = RequestMetadata { routing: Routing::Redirect, ..request() };
     let address = "node-2:8443".to_owned();
     assert_eq!(
-        cluster.dispatcher(1).send(&result, &Use {}).await,
+        cluster.dispatcher(1).send(&redirect, &Use {}).await,
         Err(GatewayError::Redirect { address })
     );
-    assert_eq!(cluster.dispatcher(2).send(&result, &Use {}).await, Ok(NodeId(2)));
+    assert_eq!(cluster.dispatcher(2).send(&redirect, &Use {}).await, Ok(NodeId(2)));
 }
 
 #[tokio::test]
@@ -176,7 +176,7 @@ async fn a_node_that_is_cut_off_answers_stale_reads_for_a_while_only() {
         assert_eq!(
             cluster.dispatcher(2).send(&stale, &Status {}).await,
             answered,
-            "who is cut off is asked why"
+            "the cluster status has no age limit"
         );
     }
 }

@@ -225,7 +225,7 @@ pub(crate) async fn tail(
 
 /// Opens the audit log for the caller. If the path has no namespace, searches cover the whole log
 /// for callers with cluster-wide permission, and the `default` namespace for other callers.
-#[expect(clippy::wildcard_enum_match_arm, reason = "all others are about the whole tree")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "all other actions read the whole audit log")]
 async fn open_reader(
     dispatcher: &Dispatcher<Services>,
     call: &RestRequest,

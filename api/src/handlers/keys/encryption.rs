@@ -107,7 +107,7 @@ fn render_plaintexts(
     let size = results.iter().flatten().map(size_of).sum();
     let plaintext =
         |OperationResult { secret, key, version, is_compromised, .. }: OperationResult| Plaintext {
-            secret: render_secret(&secret.expect("what is decrypted has a plaintext")),
+            secret: render_secret(&secret.expect("a decryption result contains a plaintext")),
             key,
             version: version.0,
             compromised: is_compromised,
@@ -240,6 +240,7 @@ fn json_size(bytes: usize, name: usize) -> usize {
     (bytes + 64).div_ceil(3) * 4 + name + 512
 }
 
+/// Fails if a field is longer than `max` bytes. The error names the field, with its batch prefix.
 pub(crate) fn limit(at: &str, field: &str, got: usize, max: usize) -> Result<(), ApiError> {
     if got <= max {
         return Ok(());

@@ -284,7 +284,7 @@ mod tests {
         assert_eq!(set.labels[&label("b")], None);
         assert_eq!(set.rotation_period, Some(Some(Span::from_hours(90 * 24))));
         let ended = patched(r#"{"rotation":{"period":null}}"#).unwrap();
-        assert_eq!(ended.rotation_period, Some(None), "a null is a null at every depth");
+        assert_eq!(ended.rotation_period, Some(None), "a nested null must clear the period");
         assert_eq!(patched(r#"{"rotation":{}}"#).unwrap().rotation_period, None);
         assert!(patched(r#"{"rotation":{"next_at":"2030-01-01T00:00:00Z"}}"#).is_err());
     }

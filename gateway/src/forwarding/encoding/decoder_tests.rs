@@ -83,7 +83,7 @@ proptest! {
 
     /// Messages between nodes are authenticated, but a faulty node can still send corrupt bytes.
     #[test]
-    fn damaged_bytes_are_refused_or_read_as_the_library_reads_them(
+    fn corrupt_bytes_do_not_panic(
         sample in sample(),
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..4),
     ) {
@@ -98,7 +98,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         let _ = (decode::<Sample>(&bytes), decode::<serde_json::Value>(&bytes));
         let _ = decode::<IgnoredAny>(&bytes);
     }
