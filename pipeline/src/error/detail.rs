@@ -40,7 +40,7 @@ pub enum EntityKind {
 /// The text of an error, with an optional [`ErrorDetail`].
 ///
 /// Only the text is serialized and compared, because older nodes expect a plain string. The gateway
-/// sends the detail separately once every node supports it.
+/// forwards the detail after the response, where older nodes ignore it.
 #[derive(Clone, Deserialize, Serialize)]
 #[serde(transparent)]
 pub struct ErrorMessage {
@@ -66,6 +66,7 @@ impl ErrorMessage {
             ("the machine", EntityKind::Machine),
             ("the secret ", EntityKind::MachineSecret),
             ("the sink ", EntityKind::Sink),
+            ("a sink ", EntityKind::Sink),
             ("the node ", EntityKind::Node),
             ("node ", EntityKind::Node),
         ];
@@ -86,12 +87,16 @@ impl ErrorMessage {
         Self { detail: parse(), text }
     }
 
-    /// Finds the quota and its value in a message such as "issuers: at most 64".
+    /// Finds the quota and its value in a message such as "keys of namespace:a: at most 64".
     pub(super) fn parse_quota(text: String) -> Self {
         let parse = || {
             let (subject, max) = text.rsplit_once(": at most ")?;
-            let name = subject.split(' ').next()?.to_owned();
-            Some(Box::new(ErrorDetail::Quota { name, max: max.parse().ok()? }))
+            let name = match subject.rsplit_once(" of ").map_or(subject, |(name, _scope)| name) {
+                "versions of a key" => "versions_per_key",
+                "bindings of groups" => "group_bindings",
+                name => name,
+            };
+            Some(Box::new(ErrorDetail::Quota { name: name.into(), max: max.parse().ok()? }))
         };
         Self { detail: parse(), text }
     }
@@ -158,12 +163,16 @@ mod tests {
     #[test]
     fn rejections_get_their_details() {
         let entity = |kind| Some(ErrorDetail::Entity(kind));
-        let quota = ErrorDetail::Quota { name: "issuers".into(), max: 64 };
+        let quota = |name: &str| Some(ErrorDetail::Quota { name: name.into(), max: 64 });
         for (reject, expected) in [
             (Reject::NotFound("version 2 of the key a".into()), entity(EntityKind::KeyVersion)),
             (Reject::AlreadyExists("the key version".into()), entity(EntityKind::Key)),
             (Reject::NotFound("the CA".into()), None),
-            (Reject::QuotaExceeded("issuers: at most 64".into()), Some(quota)),
+            (Reject::QuotaExceeded("issuers: at most 64".into()), quota("issuers")),
+            (
+                Reject::QuotaExceeded("bindings of groups of cluster: at most 64".into()),
+                quota("group_bindings"),
+            ),
             (Reject::WrongState("version 2 is the primary".into()), None),
         ] {
             assert_eq!(Error::from(reject.clone()).detail(), expected.as_ref(), "{reject:?}");

@@ -1,6 +1,7 @@
 //! The access service on an in-process node: each test sends typed requests and checks the responses.
 
 mod bindings;
+mod error_details;
 mod escalation;
 mod explain;
 mod issuer;

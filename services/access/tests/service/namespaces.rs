@@ -4,7 +4,7 @@ use access_service::messages;
 use gateway::{ClusterSettingsPatch, DecryptItem, KeyFilter, requests};
 use model_types::TokenRole::{self, Admin, Auditor, Officer, User};
 use model_types::{Span, State};
-use pipeline::{Error, RequestTarget};
+use pipeline::{Error, ErrorDetail, RequestTarget};
 use serde_json::{Value, json};
 use service_fixture::{
     Caller, Outcome, PLAINTEXT, TestNode, first_page, key_name, new_key, plaintext_of, single,
@@ -95,6 +95,8 @@ fn concurrent_requests_fill_each_quota_exactly() {
         for result in rejected {
             result.assert_error("quota_exceeded", quota.trim_end_matches("_per_key"));
             result.assert_error("quota_exceeded", &quotas[quota].to_string());
+            let max = quotas[quota].as_u64().unwrap();
+            result.assert_detail(&ErrorDetail::Quota { name: quota.into(), max });
         }
         if let Ok(Some(delete)) = &created[0] {
             delete().unwrap();
@@ -132,6 +134,9 @@ fn rate_quotas_limit_uses_and_changes_but_not_revocations() {
             caller.create_token(&[]).assert_code(expected);
         }
     }
+    let quota = |name: &str| ErrorDetail::Quota { name: name.into(), max: 2 };
+    slow.encrypt("k").assert_detail(&quota("uses_per_second"));
+    slow.create_token(&[]).assert_detail(&quota("changes_per_second"));
     for token in &tokens {
         slow.revoke_token(token).unwrap();
     }

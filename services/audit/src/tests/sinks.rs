@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use model::{Sender, SinkMove, view};
 use model_types::{Action, NodeId, Retention, Span};
-use pipeline::{Error, RequestAttributes};
+use pipeline::{EntityKind, Error, ErrorDetail, RequestAttributes};
 use serde_json::{Value, json};
 use service_fixture::Outcome;
 
@@ -250,4 +250,16 @@ fn the_two_secrets_of_a_webhook_change_independently() {
     }
     fixture.update_sink(json!({"options": {"authorization": null}})).unwrap();
     assert_eq!(stored(), ("new".into(), String::new()));
+}
+
+#[test]
+fn a_duplicate_id_or_path_is_reported_as_an_existing_sink() {
+    let fixture = Fixture::start();
+    fixture.create_file_sink(None, &Value::Null);
+    for (id, path) in [("s", "other"), ("other", "s")] {
+        let result =
+            fixture.create_sink(json!({"id": id, "kind": "file", "options": {"path": path}}));
+        result.assert_code("already_exists");
+        result.assert_detail(&ErrorDetail::Entity(EntityKind::Sink));
+    }
 }

@@ -41,3 +41,28 @@ fn errors_name_the_entity_the_state_the_field_and_the_limit() {
     let limit = ErrorDetail::FieldLimit { name: "description".into(), max: DESCRIPTION_MAX as u64 };
     assert_eq!(detail(&root.create_key(NewKey { description, ..new_key("b") })), limit);
 }
+
+#[test]
+fn errors_distinguish_disabled_from_scheduled_for_destruction() {
+    let node = start_node();
+    let root = node.root();
+    for (name, operation, state) in [
+        ("disabled", Operation::Disable, State::Disabled),
+        ("scheduled", Operation::ScheduleDestruction, State::DestructionScheduled),
+    ] {
+        root.create_key(new_key(name)).unwrap();
+        let ciphertext = root.encrypt(name).unwrap().bytes;
+        root.rotate(name).unwrap();
+
+        // The key service rejects the decryption, and the state machine rejects the suspension.
+        root.transition_version(name, 1, operation).unwrap();
+        let expected = ErrorDetail::KeyState { state, version: Some(Version(1)) };
+        root.decrypt(name, &ciphertext).assert_detail(&expected);
+        root.transition_version(name, 1, Operation::Suspend).assert_detail(&expected);
+
+        root.transition(name, operation).unwrap();
+        let expected = ErrorDetail::KeyState { state, version: None };
+        root.encrypt(name).assert_detail(&expected);
+        root.transition(name, Operation::Suspend).assert_detail(&expected);
+    }
+}
