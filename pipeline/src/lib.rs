@@ -1,6 +1,6 @@
 //! The request pipeline: authenticate the caller, authorize the request, commit the outcome.
 //!
-//! Every request starts as an [`RequestContext`]. The pipeline opens one consistent view of the
+//! Every request starts as a [`RequestContext`]. The pipeline opens one consistent view of the
 //! replicated state, authenticates and authorizes the caller on it, and lets the service read what
 //! it needs from the same view. The result is a [`Permit`], which is consumed by what it permits.
 //!

@@ -74,7 +74,7 @@ mod tests {
         assert_eq!(
             time.request_update(until).await,
             Err(Error::NotLeader { leader: None }),
-            "no keeper"
+            "the request must fail when no task advances the clock"
         );
     }
 }

@@ -23,8 +23,8 @@ const SPACING: Duration = Duration::from_micros(500);
 const BUSY_SPACING: Duration = Duration::from_millis(10);
 const BUSY_CALLERS: usize = 16;
 const GATHERED_MAX: usize = 256;
-/// A batch does not wait for the last seventh of the callers, up to this many. Their requests keep
-/// the CPUs busy while the batch commits.
+/// A group commit does not wait for the slowest seventh of the active callers, up to this many.
+/// Their requests keep the CPUs busy while the batch commits.
 const LEFT_OUT_MAX: usize = 16;
 /// How long a batch waits per expected record. If records arrive more slowly than this, the CPUs
 /// have time to commit small batches.
@@ -63,7 +63,8 @@ pub(crate) struct BatchQueue<W> {
     /// Audit leaves that record a success, but whose request was cancelled before it got the
     /// result.
     pub(crate) undelivered: Vec<u64>,
-    /// For each batch being committed, the value that `applied` had when the batch was formed.
+    /// For each batch being committed, the first audit leaf index of the newest batch that had been
+    /// applied when it was formed.
     pub(crate) in_flight: VecDeque<u64>,
     /// The number of CPU-heavy operations that are waiting to run and will soon add audit records.
     pub(crate) backlog: usize,
@@ -98,8 +99,8 @@ impl<W> BatchQueue<W> {
 
     pub(crate) fn push(&mut self, AuditRecord { read_set, entry }: AuditRecord, waiter: W) {
         let read_set = self.read_sets.get(&read_set).cloned().unwrap_or_else(|| {
-            // Bound the set here too: if requests are cancelled, no batch is formed that would
-            // clear it.
+            // Limit the deduplication cache here too. Forming a batch clears it, but no batch is
+            // formed if all requests are cancelled.
             if self.read_sets.len() >= RECORDS_MAX {
                 self.read_sets.clear();
             }
@@ -172,15 +173,15 @@ impl<W> BatchQueue<W> {
     /// the `callers` that were just waiting. Returns the deadline of that wait.
     pub(crate) fn plan_wait(&mut self, callers: usize, now: Instant) -> Option<Instant> {
         self.is_busy = callers >= BUSY_CALLERS;
-        // Open-loop requests pile up during a wait and make the leader look busy. Without the limit
-        // on wasted waits, each wait would cause another.
+        // Requests that arrive at a fixed rate pile up while a batch waits, and make the leader
+        // look busy. Without the limit on wasted waits, each wait would cause another.
         let is_worth_it = self.wasted_waits < WASTED_WAITS_MAX && self.is_busy;
         let count = (callers - (callers / 7).min(LEFT_OUT_MAX)).min(GATHERED_MAX);
         let awaited = count.saturating_sub(self.pending.len()).min(AWAITED_MAX);
         self.gathering =
             (is_worth_it && self.in_flight.is_empty() && awaited > 0).then(|| BatchWait {
                 count,
-                until: now + WAIT_PER_RECORD * u32::try_from(awaited).expect("it is bounded"),
+                until: now + WAIT_PER_RECORD * u32::try_from(awaited).expect("`AWAITED_MAX` fits in a u32"),
                 min_records: self.pending.len() + awaited,
             });
         self.gathering.map(|wait| wait.until)

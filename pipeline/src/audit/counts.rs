@@ -63,6 +63,7 @@ impl RequestCounters {
         *count <= DENIALS_MAX
     }
 
+    /// Removes and returns the number of unauthenticated requests from each source network.
     pub fn take_unauthenticated(&self) -> Vec<(String, u64)> {
         let named = |(network, count)| match network {
             Some(IpAddr::V4(network)) => (format!("{network}/24"), count),

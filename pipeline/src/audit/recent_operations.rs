@@ -36,8 +36,8 @@ struct RetryWindow {
     /// so followers never build the index.
     indexed: usize,
     histories: HashMap<u64, AttemptHistory, RandomState>,
-    /// Elapsed milliseconds as summed by [`LeafHeader::capped_elapsed`], and the timestamp of the latest audit
-    /// leaf.
+    /// The time that the audit log spans in milliseconds, with clock jumps capped by
+    /// [`LeafHeader::capped_elapsed`], and the timestamp of its latest leaf.
     clock: (u64, u64),
     /// Set at startup and when a snapshot is installed, because recent audit leaves may then be
     /// missing.

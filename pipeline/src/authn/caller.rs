@@ -54,6 +54,7 @@ impl Caller {
         [self.bound_roles.cluster, there.copied().unwrap_or_default()]
     }
 
+    /// The details of the caller's token or session, if the caller presented one.
     pub fn details(&self) -> Option<&TokenDetails> {
         self.token.as_ref().map(|(_, details)| &**details)
     }

@@ -39,6 +39,7 @@ pub enum Credential {
 }
 
 impl Credential {
+    /// Classifies a bearer credential as a JWT or an API token.
     pub fn bearer(text: &[u8]) -> Self {
         let digest = Sha256::digest(text).into();
         if identity::is_jwt(text) {

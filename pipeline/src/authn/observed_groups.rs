@@ -31,6 +31,7 @@ impl ObservedGroups {
         }
     }
 
+    /// Removes and returns the buffered group memberships.
     pub fn take(&self) -> BTreeMap<Principal, Vec<String>> {
         std::mem::take(&mut self.waiting())
     }

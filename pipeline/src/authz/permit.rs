@@ -7,11 +7,11 @@
 //! # use pipeline::{ChangeKeys, Error, RequestContext, CallerRequests, Permit};
 //! async fn disable(
 //!     requests: &CallerRequests,
-//!     invocation: &mut RequestContext,
+//!     request: &mut RequestContext,
 //!     permit: Permit<ChangeKeys>,
 //!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
-//!     requests.commit(invocation, permit, change).await.map(drop)
+//!     requests.commit(request, permit, change).await.map(drop)
 //! }
 //! ```
 //!
@@ -21,11 +21,11 @@
 //! # use pipeline::{Error, RequestContext, CallerRequests, Permit, ReadKeys};
 //! async fn disable(
 //!     requests: &CallerRequests,
-//!     invocation: &mut RequestContext,
+//!     request: &mut RequestContext,
 //!     permit: Permit<ReadKeys>,
 //!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
-//!     requests.commit(invocation, permit, change).await.map(drop)
+//!     requests.commit(request, permit, change).await.map(drop)
 //! }
 //! ```
 //!
@@ -35,11 +35,11 @@
 //! # use pipeline::{ChangeCluster, Error, RequestContext, CallerRequests, Permit};
 //! async fn disable(
 //!     requests: &CallerRequests,
-//!     invocation: &mut RequestContext,
+//!     request: &mut RequestContext,
 //!     permit: Permit<ChangeCluster>,
 //!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
-//!     requests.commit(invocation, permit, change).await.map(drop)
+//!     requests.commit(request, permit, change).await.map(drop)
 //! }
 //! ```
 //!
@@ -48,8 +48,11 @@
 //!
 //! ```compile_fail,E0277
 //! # use pipeline::{Error, RequestContext, CallerRequests, Permit, UseKeys};
-//! async fn unrecorded(requests: &CallerRequests, invocation: &mut RequestContext) -> Result<Permit<UseKeys>, Error> {
-//!     requests.authorize::<UseKeys>(invocation).await
+//! async fn unrecorded(
+//!     requests: &CallerRequests,
+//!     request: &mut RequestContext,
+//! ) -> Result<Permit<UseKeys>, Error> {
+//!     requests.authorize::<UseKeys>(request).await
 //! }
 //! ```
 //!
@@ -59,12 +62,12 @@
 //! # use pipeline::{ChangeKeys, Error, RequestContext, CallerRequests, Permit};
 //! async fn disable_twice(
 //!     requests: &CallerRequests,
-//!     invocation: &mut RequestContext,
+//!     request: &mut RequestContext,
 //!     permit: Permit<ChangeKeys>,
 //!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
-//!     requests.commit(invocation, permit, change.clone()).await?;
-//!     requests.commit(invocation, permit, change).await.map(drop)
+//!     requests.commit(request, permit, change.clone()).await?;
+//!     requests.commit(request, permit, change).await.map(drop)
 //! }
 //! ```
 

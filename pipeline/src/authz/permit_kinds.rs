@@ -20,16 +20,16 @@ pub trait PermitKind: sealed::Sealed {
     }
 }
 
-macro_rules! verbs {
-    ($($(#[$doc:meta])* $verb:ident, changes = $changes:literal: $($group:ident)|*;)*) => {
+macro_rules! permit_kinds {
+    ($($(#[$doc:meta])* $kind:ident, changes = $changes:literal: $($group:ident)|*;)*) => {
         $(
             $(#[$doc])*
             #[derive(Debug)]
-            pub enum $verb {}
+            pub enum $kind {}
 
-            impl sealed::Sealed for $verb {}
+            impl sealed::Sealed for $kind {}
 
-            impl PermitKind for $verb {
+            impl PermitKind for $kind {
                 const GROUPS: &'static [RightGroup] = &[$(RightGroup::$group),*];
                 const CHANGES: bool = $changes;
             }
@@ -37,7 +37,7 @@ macro_rules! verbs {
     };
 }
 
-verbs! {
+permit_kinds! {
     /// Proves only that the caller is authenticated.
     AuthenticatedOnly, changes = false: ;
     ReadKeys, changes = false: ReadKeys;
@@ -87,8 +87,8 @@ impl DirectPermitKind for ReadSinks {}
 pub trait Permits<Group>: PermitKind {}
 
 macro_rules! permits {
-    ($($verb:ident: $($group:ident)|+;)*) => {
-        $($(impl Permits<model::$group> for $verb {})+)*
+    ($($kind:ident: $($group:ident)|+;)*) => {
+        $($(impl Permits<model::$group> for $kind {})+)*
     };
 }
 

@@ -223,7 +223,7 @@ fn decide(world: &World, cache: &AuthorizationCache, case: TestRequest) -> Optio
     let caller = Arc::new(authenticator.authenticate(&request.credential).ok()?);
     let mut authz = AuthorizationContext::new(cache, view, &request, caller).unwrap();
     let read = |authz: &AuthorizationContext<'_>| {
-        let key = authz.key(&target("k").name)?.expect("it is there");
+        let key = authz.key(&target("k").name)?.expect("the test key exists");
         authz.version(key.id, Version::FIRST)
     };
     authz.authorize_request(&[], read).ok()?;
@@ -253,7 +253,7 @@ fn commit(
         let uses = Uses { bases: vec![read_set], uses: vec![one], ..Uses::default() };
         let Ok(Receipt::Verdicts(verdicts)) = world.run(Principal::Cluster, None, uses.into())
         else {
-            panic!("a batch is answered with verdicts")
+            panic!("a batch must return verdicts")
         };
         return verdicts.each == [CommitVerdict::Stands];
     }
@@ -329,7 +329,7 @@ fn a_decision_is_invalidated_exactly_when_its_read_set_changed() {
 fn typed_and_raw_reads_produce_the_same_read_set() {
     let world = World::new();
     let team = namespace("team");
-    let id = view::key(&world.records, &team, "k").unwrap().expect("it is there").id;
+    let id = view::key(&world.records, &team, "k").unwrap().expect("the test key exists").id;
     for mode in [TrackingMode::Operation, TrackingMode::Change, TrackingMode::Off] {
         for (name, version) in [("k", Version::FIRST), ("absent", Version(9))] {
             let [short, plain] =

@@ -96,6 +96,8 @@ impl ProtectedResource {
             && self.key.as_ref().is_none_or(|it| it.life.rules.is_empty())
     }
 
+    /// Whether the resource is a key that, for most actions, only its own policies can grant access
+    /// to.
     pub fn is_policy_only(&self) -> bool {
         self.key.as_ref().is_some_and(|key| key.life.rules.is_policy_only)
     }
@@ -107,6 +109,7 @@ impl ProtectedResource {
         all.fold(Roles::default(), |all, more| all | more)
     }
 
+    /// The resource and its attributes as Cedar policies see them.
     pub fn policy_resource(&self) -> Resource<'_> {
         let Some(name) = self.scope.namespace() else { return Resource::Cluster };
         let labels = self.namespace.as_ref().map_or(&NO_LABELS, |it| &it.labels);

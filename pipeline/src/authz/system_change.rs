@@ -77,8 +77,8 @@ impl From<CreateSystemKey> for Change {
     }
 }
 
-/// A step of a key's automatic rotation. Callers can request the same changes, so the unwrapped
-/// types are not system changes and cannot skip their permit by accident.
+/// A step of a key's automatic rotation. Callers can request the same changes, so the inner types
+/// are not system changes themselves. A service therefore cannot skip their permit by accident.
 #[derive(Clone, Debug)]
 pub enum ScheduledRotation {
     Stage(StageVersion),

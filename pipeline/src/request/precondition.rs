@@ -18,6 +18,7 @@ pub struct Precondition {
 }
 
 impl Precondition {
+    /// A precondition that accepts exactly one revision.
     pub fn only(revision: Revision) -> Self {
         Self { any_of: Some(vec![revision]), none_of: Vec::new() }
     }

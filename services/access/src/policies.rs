@@ -162,6 +162,7 @@ impl AccessService {
         self.change_rules(request, decide).await
     }
 
+    /// Returns the Cedar schema and the built-in roles to any authenticated caller.
     pub async fn policy_schema(
         &self,
         request: &mut RequestContext,

@@ -102,6 +102,7 @@ impl AuditReader {
         Ok(self.service.log()?.1.tree.size())
     }
 
+    /// Returns the audit log's size and health, after asking every member about its copy.
     pub async fn status(&self) -> Result<AuditStatus, Error> {
         let (log, head) = self.service.log()?;
         let reports = self.service.reports().await?;
@@ -139,6 +140,7 @@ impl AuditReader {
         })
     }
 
+    /// Returns one page of the matching audit records that the caller may read.
     pub async fn search(&self, search: AuditQuery) -> Result<SearchPage, Error> {
         self.service.search(search, &self.scope).await
     }
@@ -246,6 +248,7 @@ impl AuditReader {
         })
     }
 
+    /// Returns a tile of the audit log's Merkle tree (c2sp.org/tlog-tiles).
     pub async fn tile(&self, tile: Tile) -> Result<Vec<u8>, Error> {
         // Serve a partial tile if any leaf of the full tile is retained, because proofs for later
         // leaves need it.
@@ -262,6 +265,7 @@ impl AuditReader {
         }
     }
 
+    /// Returns the operator-signed statements that vouch for the members' signing keys.
     pub fn signers(&self) -> Result<AuditSigners, Error> {
         let signed = |statement, signatures: Vec<trust::Signature>| SignedStatement {
             statement: Bytes64(statement),

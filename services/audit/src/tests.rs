@@ -71,7 +71,7 @@ impl Fixture {
         self.service.log().unwrap().1.tree.size()
     }
 
-    /// Encrypts until the log has this many leaves.
+    /// Sends encrypt requests until the audit log has `size` leaves.
     fn grow_to(&self, size: u64) {
         while self.size() < size {
             self.node.root().encrypt("k").unwrap();

@@ -159,7 +159,7 @@ impl KeyCache {
     pub(crate) fn drop_key(&self, id: KeyId) {
         let mut entries = self.lock();
         entries.next_generation();
-        entries.retain(|(entries, _), _| *entries != id);
+        entries.retain(|(key, _), _| *key != id);
     }
 
     /// Evicts expired keys and returns how many keys remain.
@@ -271,7 +271,7 @@ mod tests {
     fn bounded_in_number_and_age() {
         let cache = new_cache(2, Duration::from_mins(1));
         (1..=3).for_each(|id| put(&cache, id));
-        assert_eq!([1, 2, 3].map(|id| held(&cache, id)), [false, true, true], "the oldest left");
+        assert_eq!([1, 2, 3].map(|id| held(&cache, id)), [false, true, true], "the oldest key must be evicted");
         cache.drop_key(KeyId([3; 16]));
         assert!(!held(&cache, 3));
         cache.wipe();
@@ -279,7 +279,7 @@ mod tests {
 
         let cache = new_cache(2, Duration::ZERO);
         put(&cache, 1);
-        assert!(!held(&cache, 1), "too old at once");
+        assert!(!held(&cache, 1), "with a maximum age of zero, a key expires immediately");
         assert_eq!(cache.sweep(), 0, "expired keys must be evicted without a lookup");
 
         let none = new_cache(0, Duration::from_mins(1));
@@ -297,7 +297,7 @@ mod tests {
         ]);
         assert_eq!([1, 2].map(|id| held(&cache, id)), [false, true]);
         cache.replaced();
-        assert!(!held(&cache, 2), "a snapshot may bring any change");
+        assert!(!held(&cache, 2), "installing a snapshot must clear the cache");
     }
 
     #[test]
@@ -360,9 +360,9 @@ mod tests {
         let large = SecretBytes::random(200).unwrap();
         cache.insert(cache.generation(), (KeyId([9; 16]), Version::FIRST), AES, large);
         assert!(held(&cache, 9));
-        assert!((1..=4).all(|id| !held(&cache, id)), "all of them were in its way");
+        assert!((1..=4).all(|id| !held(&cache, id)), "all smaller keys must be evicted");
         let huge = SecretBytes::random(1_000).unwrap();
         cache.insert(cache.generation(), (KeyId([8; 16]), Version::FIRST), AES, huge);
-        assert!(!held(&cache, 8), "it does not fit at all");
+        assert!(!held(&cache, 8), "a key larger than the cache must not be cached");
     }
 }

@@ -95,7 +95,7 @@ impl KeyIndex {
             *lock(&self.pending) = Some(Vec::new());
             *rows = Some(Rows::read(local)?);
         }
-        let rows = rows.as_mut().expect("they were just read");
+        let rows = rows.as_mut().expect("the index was built above");
         rows.last_query_at = Instant::now();
         Ok(rows.find(namespace, filter, after, limit))
     }

@@ -30,7 +30,7 @@ pub struct SinkRecord {
 impl SinkRecord {
     pub fn entry(entry: AuditEntry) -> Self {
         Self {
-            json: serde_json::to_string(&entry).expect("an entry is plain data"),
+            json: serde_json::to_string(&entry).expect("an audit entry always serializes to JSON"),
             leaves: entry.leaf..entry.leaf + 1,
             at: entry.at,
             is_warning: matches!(&*entry.outcome, "failed" | "denied" | "rejected"),
@@ -45,6 +45,7 @@ impl SinkRecord {
         Self { leaves, at, action: "gap".into(), is_warning: true, json }
     }
 
+    /// The size of the record as a JSON line, including the newline.
     pub fn bytes(&self) -> usize {
         self.json.len() + 1
     }

@@ -21,6 +21,7 @@ use crate::sink_directory::{SinkDirectory, SinkPath, open};
 const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 const POSITION_FILE_BYTES_MAX: u64 = 1_024;
 
+/// An audit sink's output file and its rotation settings.
 #[derive(Clone, Debug)]
 pub struct LogFile {
     folder: SinkDirectory,

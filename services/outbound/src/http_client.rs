@@ -27,6 +27,8 @@ pub struct Url {
 }
 
 impl Url {
+    /// Parses a URL and checks its host against `hosts`. For HTTPS, the PEM certificates in `ca`
+    /// replace the system trust store.
     pub fn parse(
         text: &str,
         ca: Option<&str>,

@@ -1,4 +1,5 @@
-//! An HTTP proxy, through which connections are tunnelled with `CONNECT_TIMEOUT` (RFC 9110, section 9.3.6).
+//! An HTTP proxy, through which connections are tunnelled with the HTTP CONNECT method (RFC 9110,
+//! section 9.3.6).
 
 use std::io;
 use std::path::PathBuf;

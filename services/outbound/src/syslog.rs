@@ -42,8 +42,9 @@ pub(crate) async fn send(
             })
             .await
     };
-    // A late close comes from a slow receiver, or from a balancer that gave up on its backend. If we wait longer
-    // than that, only the balancer closes first. The price is that a slow receiver gets the batch twice.
+    // A late close means either a slow receiver, or a load balancer that timed out on its backend.
+    // To tell them apart, send the batch again and stay connected for twice that delay: only a load
+    // balancer then closes first. A slow receiver gets the batch twice.
     if let CloseTiming::Late(delay) = attempt(Duration::ZERO).await? {
         attempt(2 * delay).await?;
     }
@@ -94,7 +95,7 @@ pub(crate) fn frame(
     for field in DROPPABLE_FIELDS {
         if head.len() + message.len() > MESSAGE_MAX {
             let mut fields: Map<_, _> =
-                serde_json::from_str(&message).expect("it was written as an object");
+                serde_json::from_str(&message).expect("an audit record is a JSON object");
             fields.remove(field);
             fields.insert("truncated".into(), true.into());
             let mut fields = Value::from(fields);

@@ -79,7 +79,7 @@ impl Tls {
     ) -> Result<TlsStream<TcpStream>, SendError> {
         let builder = ClientConfig::builder_with_provider(default_provider().into())
             .with_safe_default_protocol_versions()
-            .expect("the provider supports them")
+            .expect("the crypto provider supports the default TLS versions")
             .dangerous()
             .with_custom_certificate_verifier(self.verifier.clone());
         let config = match &self.client_certificate {

@@ -15,13 +15,13 @@ pub use blob::{KeyBinding, kek, public_key, rewrap, unwrap, wrap};
 pub use unwrapper::Unwrapper;
 
 /// Converts a cryptographic failure that is not the caller's fault into an internal error.
-#[expect(clippy::needless_pass_by_value, reason = "it is what `map_err` gives")]
+#[expect(clippy::needless_pass_by_value, reason = "`map_err` passes the error by value")]
 pub fn internal(error: crypto::CryptoError) -> Error {
     Error::Internal(error.to_string())
 }
 
 /// Logs the cause of an HSM failure, and returns a generic error for the caller.
-#[expect(clippy::needless_pass_by_value, reason = "it is what `map_err` gives")]
+#[expect(clippy::needless_pass_by_value, reason = "`map_err` passes the error by value")]
 pub fn hsm_error(error: HsmError) -> Error {
     match error {
         HsmError::Integrity => {

@@ -24,8 +24,8 @@ use crate::validate::{self, invalid};
 
 const TESTED_CALLS_DEFAULT: u32 = 1_000;
 const EXAMPLES_MAX: usize = 100;
-/// How many policy statements to evaluate per state read, which blocks Raft apply. Each replayed
-/// request counts as at least 20.
+/// How many policy statements to evaluate before releasing the state lock, which blocks the state
+/// machine. Each replayed request counts as at least 20.
 const STATEMENTS_PER_READ: u32 = 1_000;
 
 impl AccessService {

@@ -44,7 +44,7 @@ impl AccessService {
         self.local.barrier().await?;
         for issuer in self.local.read(|view| view::issuers(view))? {
             if issuer.kind != IssuerKind::Kubernetes
-                || login.of.as_deref().is_some_and(|jwt_issuer| issuer.name != jwt_issuer)
+                || login.of.as_deref().is_some_and(|name| issuer.name != name)
             {
                 continue;
             }

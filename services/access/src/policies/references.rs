@@ -6,7 +6,7 @@ use model_types::{Name, Scope};
 use pipeline::{MACHINE_ISSUER, parse_policy_principal};
 use policy::{PrincipalKind, Referent};
 
-/// Why a name matches no caller.
+/// A warning that explains why a name in a policy cannot match any caller.
 struct NoMatch(String);
 
 pub(super) struct ReferenceChecker<'a, R> {

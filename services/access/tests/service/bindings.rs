@@ -31,7 +31,8 @@ fn a_caller_has_exactly_the_roles_of_its_own_and_its_groups_bindings() {
             let (binder, place) = binder(scope);
             bindings.push((scope, role, binder.bind(place, subject, role).unwrap()));
         }
-        // The first two bindings are Ann's. Deleting from the front tests that a deletion applies at once.
+        // Only the first two bindings apply to the user Ann. Delete the bindings in order, and
+        // check after each deletion that her permissions change immediately.
         for deleted in 0..bindings.len() {
             for namespace in ["a", "b"] {
                 let expected = |wanted, success| {

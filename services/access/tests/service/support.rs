@@ -108,7 +108,7 @@ pub(crate) fn parse<T: DeserializeOwned>(body: Value) -> T {
 
 pub(crate) fn text_of(secret: &gateway::SecretOutput) -> String {
     let gateway::SecretOutput::Plain(secret) = secret else {
-        panic!("the request named no recipient")
+        panic!("the secret must be plaintext, because the request has no recipient")
     };
     String::from_utf8(secret.expose(<[u8]>::to_vec)).unwrap()
 }

@@ -74,7 +74,8 @@ pub(super) async fn deliver(
     }
 }
 
-/// A receiver that limits the size of a request, or is too slow for a full batch, may still take a smaller one.
+/// Returns the batch size to use after a failure. A receiver that limits the request size, or is
+/// too slow for a full batch, may still accept a smaller one.
 fn batch_size_after(failure: &DeliveryError, bytes: usize) -> usize {
     match failure {
         DeliveryError::Remote(SendError::Refused { status: 413, .. }) => bytes / 2,

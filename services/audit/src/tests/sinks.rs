@@ -65,7 +65,7 @@ impl Fixture {
         };
         self.node.block_on(async {
             tokio::select! {
-                () = self.service.run_sinks(&sink_positions) => unreachable!("it runs until it is dropped"),
+                () = self.service.run_sinks(&sink_positions) => unreachable!("`run_sinks` never returns"),
                 done = tokio::time::timeout(Duration::from_mins(1), caught_up) => done.unwrap(),
             }
         });

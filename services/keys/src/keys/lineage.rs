@@ -51,7 +51,7 @@ impl KeyService {
             is_missing.then(|| active_epoch(view)).transpose()
         })?;
         let Some(epoch) = missing else { return Ok(()) };
-        let name = KeyName::new(NAME).expect("it fits the rule");
+        let name = KeyName::new(NAME).expect("the lineage key has a valid name");
         let plain = NewKey::plain(name, Algorithm::HmacSha256, Purpose::Derive);
         let (new, id) = (
             NewKey { deletion_protection: true, ..plain },

@@ -3,7 +3,7 @@
 //! A lineage is a cluster and the clusters restored from it. A backup has one of two formats:
 //!
 //! ```text
-//! "SRKEY" | 1 | 1 | a ciphertext under the key of the lineage
+//! "SRKEY" | 1 | 1 | ciphertext under this lineage's backup key
 //! "SRKEY" | 1 | 2 | HPKE to the backup recipient of another lineage
 //! ```
 //!
@@ -106,10 +106,10 @@ impl KeyService {
                     )
                 }
             };
-            let (backup, mut held) = ([&head[..], &body].concat(), PendingResult::with_capacity(1));
+            let (backup, mut pending) = ([&head[..], &body].concat(), PendingResult::with_capacity(1));
             check::length("backup", backup.len(), KEY_BACKUP_MAX)?;
-            held.push(Ok(backup), None, None, 0);
-            Ok(held)
+            pending.push(Ok(backup), None, None, 0);
+            Ok(pending)
         };
         let input = OperationInput::default();
         self.operations.perform(request, input, read, compute).await?.remove(0)

@@ -145,6 +145,7 @@ impl KeyService {
         self.commit_change(request, name, &|_| Ok(()), &change).await
     }
 
+    /// Schedules a key's destruction. Unless `is_forced`, fails if the key was used recently.
     pub async fn schedule_key_destruction(
         &self,
         request: &mut RequestContext,
@@ -159,6 +160,7 @@ impl KeyService {
         self.changed_key(typed_response(self.commit_change(request, name, &read, &change).await?)?)
     }
 
+    /// Schedules a key version's destruction. Unless `is_forced`, fails if it was used recently.
     pub async fn schedule_version_destruction(
         &self,
         request: &mut RequestContext,

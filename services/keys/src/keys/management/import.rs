@@ -26,6 +26,7 @@ pub struct ImportParameters {
     pub expires_at: Time,
 }
 
+/// Key material to import, encrypted to the single-use import key `id`.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ImportItem {
@@ -36,6 +37,7 @@ pub struct ImportItem {
 }
 
 impl KeyService {
+    /// Creates a single-use import key, and returns its public key and encryption parameters.
     pub async fn import_parameters(
         &self,
         request: &mut RequestContext,
@@ -87,6 +89,7 @@ impl KeyService {
         })
     }
 
+    /// Imports key material into an external key, and consumes the import key that encrypted it.
     pub async fn import(
         &self,
         request: &mut RequestContext,

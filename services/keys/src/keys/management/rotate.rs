@@ -11,6 +11,7 @@ use super::change::{AnyKeyChange, handle_rejection, target, typed_response};
 use crate::keys::{KeyDetails, KeyService, load_key};
 
 impl KeyService {
+    /// Adds a key version and makes it the primary version.
     pub async fn rotate_key(
         &self,
         request: &mut RequestContext,

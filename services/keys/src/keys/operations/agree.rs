@@ -10,6 +10,7 @@ use super::perform::{OperationItem, OperationOutput};
 use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::check;
 
+/// The input of a Diffie-Hellman key agreement.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct AgreeItem {
@@ -18,9 +19,11 @@ pub struct AgreeItem {
     pub version: Option<Version>,
 }
 
+/// A request to generate and encapsulate a shared secret with the key's primary version.
 #[derive(Debug)]
 pub struct EncapsulateItem;
 
+/// A KEM ciphertext from which to recover the shared secret.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct DecapsulateItem {
@@ -29,6 +32,7 @@ pub struct DecapsulateItem {
     pub accept_compromised: bool,
 }
 
+/// The context and output length of a key derivation.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeriveItem {

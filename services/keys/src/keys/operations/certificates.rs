@@ -22,6 +22,7 @@ const TTL_MAX: Span = Span::from_hours(24 * 365 * 100);
 const BACKDATED_SECONDS: u64 = 60;
 const CHAINS_PER_PAGE: usize = 100;
 
+/// The subject and subject alternative names for a certificate signing request.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct CsrItem {
@@ -29,6 +30,7 @@ pub struct CsrItem {
     pub san: Vec<String>,
 }
 
+/// The parameters of a self-signed certificate.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct CertificateItem {
@@ -37,6 +39,7 @@ pub struct CertificateItem {
     pub is_ca: bool,
 }
 
+/// A certificate chain that is stored with a key version.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct StoredChain {
     pub version: Version,
@@ -181,7 +184,7 @@ fn certified_version(
     Err(Error::invalid_field("pem", "`pem`: the first certificate matches no version of this key"))
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "it is what `map_err` gives")]
+#[expect(clippy::needless_pass_by_value, reason = "`map_err` passes the error by value")]
 fn invalid(error: X509Error) -> Error {
     Error::Invalid(error.to_string().into())
 }

@@ -17,6 +17,7 @@ use super::select_versions::{
 };
 use crate::keys::{KeyService, apply_dates, check, load_key};
 
+/// One ciphertext to decrypt.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct DecryptItem {

@@ -12,6 +12,7 @@ use super::perform::{OperationItem, OperationOutput};
 use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::check;
 
+/// One plaintext to encrypt.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct EncryptItem {

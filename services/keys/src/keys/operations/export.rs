@@ -14,6 +14,7 @@ use super::select_versions::{CandidateVersions, VersionFinder, VersionSelector};
 use super::wrap::{WrapItem, scheme_of};
 use crate::keys::{KeyService, load_key, load_other_key};
 
+/// Selects the key version to export, and its encoding.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExportItem {

@@ -10,6 +10,7 @@ use super::perform::{OperationItem, OperationOutput};
 use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::check;
 
+/// One message for which to compute a MAC.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct MacItem {
@@ -17,6 +18,7 @@ pub struct MacItem {
     pub version: Option<Version>,
 }
 
+/// One message and the MAC to verify for it.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct VerifyMacItem {

@@ -17,6 +17,7 @@ use super::perform::{ItemResults, OperationItem, OperationOutput, VersionedOutpu
 use super::select_versions::{CandidateVersions, UsableVersion, VersionFinder, VersionSelector};
 use crate::keys::{KeyService, check, load_key, load_other_key};
 
+/// One ciphertext to decrypt and encrypt again.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReencryptItem {

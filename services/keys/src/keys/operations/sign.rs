@@ -11,12 +11,14 @@ use super::perform::{OperationItem, OperationOutput};
 use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::check;
 
+/// The data to sign: a whole message, or a digest that the caller computed.
 #[derive(Debug, Deserialize, Serialize)]
 pub enum Signable {
     Message(Vec<u8>),
     Digest(Vec<u8>),
 }
 
+/// One message or digest to sign, with the signature options.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct SignItem {
@@ -29,6 +31,7 @@ pub struct SignItem {
     pub version: Option<Version>,
 }
 
+/// One signature to verify, with the data and options that it was made with.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct VerifyItem {

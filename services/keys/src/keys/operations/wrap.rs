@@ -11,6 +11,7 @@ use super::perform::{OperationItem, OperationOutput};
 use super::select_versions::{UsableVersion, VersionSelector};
 use crate::keys::check;
 
+/// A caller's key material to wrap.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct WrapItem {
@@ -19,6 +20,7 @@ pub struct WrapItem {
     pub scheme: Option<Scheme>,
 }
 
+/// A caller's wrapped key material to unwrap.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct UnwrapItem {
