@@ -92,7 +92,7 @@ mod tests {
             );
             assert!(
                 queue.len() == 0 && queue.by_source.is_empty(),
-                "a source that left takes no memory"
+                "a source without connections must be removed"
             );
         }
     }

@@ -53,6 +53,7 @@ pub struct ConnectionPermit {
 }
 
 impl ConnectionLimiter {
+    /// Creates a limiter that allows `max` open connections.
     pub fn new(max: usize) -> Self {
         let connections = Mutex::new(ConnectionTable {
             last: 0,

@@ -144,7 +144,7 @@ fn decode_pem_text(
     Ok(Zeroizing::new(String::from_utf8_lossy(bytes).into_owned()))
 }
 
-/// Recognizes X.509 version 3.
+/// Whether the bytes start like a DER-encoded X.509 version 3 certificate.
 fn is_der_certificate(bytes: &[u8]) -> bool {
     der_sequence(bytes)
         .and_then(enter_sequence)

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 use crate::sampler::{Sample, join_names};
 
-/// Decodes a message and encodes the result.
+/// A function that decodes a golden entry and encodes it again with the current code.
 pub(crate) type Reencode = fn(&[u8]) -> Result<Vec<u8>, Box<dyn Error>>;
 
 /// A message as the current code encodes it.

@@ -140,7 +140,7 @@ impl<'de> Deserializer<'de> for &mut Sampler {
 struct Elements<'a> {
     sampler: &'a mut Sampler,
     owner: Option<&'static str>,
-    /// Empty unless the elements are named fields.
+    /// The field names of a struct. Empty for tuples and collections.
     fields: &'static [&'static str],
     next: usize,
     len: usize,
@@ -162,8 +162,9 @@ impl<'a> Elements<'a> {
         owner: Option<&'static str>,
         fields: &'static [&'static str],
     ) -> Self {
-        // This call only schedules a sample of the empty struct. Its result is unused because each
-        // field decides whether it is filled in.
+        // `choose_to_fill` is called only to schedule an extra sample in which this struct is
+        // empty. Its result is unused, because each field decides separately whether it gets a
+        // value.
         sampler.choose_to_fill(owner);
         Self { sampler, owner, fields, next: 0, len: fields.len() }
     }

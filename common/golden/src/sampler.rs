@@ -18,7 +18,7 @@ use serde::de::value::Error;
 const EMPTY: usize = usize::MAX;
 /// A sentinel index that omits a field instead of selecting one of its candidate values.
 const OMIT: usize = usize::MAX - 1;
-/// Only a recursive type is nested this deeply.
+/// The maximum nesting depth of a sample. Exceeding it indicates a recursive type.
 const DEPTH_MAX: usize = 64;
 
 /// Deserializes a value from the sampler and encodes it.
@@ -181,7 +181,8 @@ impl Sampler {
         self.path.iter().zip(&self.target).all(|(step, targeted)| step == targeted)
     }
 
-    /// The path from the innermost struct or enum, which is the same in every message.
+    /// Returns the current path relative to the innermost struct or enum. This identifies a field
+    /// regardless of which message contains it.
     fn location(&self) -> Vec<Step> {
         let start = self.path.iter().rposition(|step| step.owner.is_some()).unwrap_or(0);
         self.path[start..].to_vec()

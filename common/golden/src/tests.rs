@@ -1,4 +1,4 @@
-//! Each kind of change to a message is either accepted or reported.
+//! Tests that the golden-file check accepts compatible changes to a message and reports all others.
 
 use std::panic::catch_unwind;
 
@@ -6,7 +6,8 @@ use serde::Deserialize;
 
 use super::*;
 
-/// Encodes names, as `MessagePack` does, and is easier to read in assertions.
+/// A JSON test codec. Like `MessagePack`, it encodes field names, but it is easier to read in
+/// assertions.
 struct Json;
 
 impl Codec for Json {

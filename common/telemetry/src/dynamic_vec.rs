@@ -36,6 +36,6 @@ impl<S: Series> MetricShape for DynamicVec<S> {
 
 impl<S: Series> fmt::Debug for DynamicVec<S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Open(..)")
+        f.write_str("DynamicVec(..)")
     }
 }

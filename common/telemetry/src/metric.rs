@@ -19,6 +19,7 @@ pub struct MetricDescription {
 }
 
 impl MetricDescription {
+    /// Returns the metric's Prometheus HELP text.
     pub fn help(&self) -> &'static str {
         // The help text comes from a doc comment, which starts with a space.
         self.help.trim_start()

@@ -186,14 +186,14 @@ impl GaugeValue for u32 {
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "the format has floats only")]
+#[expect(clippy::cast_precision_loss, reason = "Prometheus values are always floats")]
 impl GaugeValue for u64 {
     fn into_f64(self) -> f64 {
         self as f64
     }
 }
 
-#[expect(clippy::cast_precision_loss, reason = "the format has floats only")]
+#[expect(clippy::cast_precision_loss, reason = "Prometheus values are always floats")]
 impl GaugeValue for usize {
     fn into_f64(self) -> f64 {
         self as f64

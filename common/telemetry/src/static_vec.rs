@@ -39,6 +39,6 @@ impl<L: Labels, S> Index<L> for StaticVec<L, S> {
 
 impl<L, S> fmt::Debug for StaticVec<L, S> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Each").field("series", &self.series.len()).finish_non_exhaustive()
+        f.debug_struct("StaticVec").field("series", &self.series.len()).finish_non_exhaustive()
     }
 }

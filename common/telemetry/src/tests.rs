@@ -1,4 +1,4 @@
-#![expect(unreachable_pub, reason = "other crates export their table")]
+#![expect(unreachable_pub, reason = "`metrics!` always makes `METRICS` public")]
 
 use std::time::Duration;
 

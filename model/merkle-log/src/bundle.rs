@@ -4,7 +4,7 @@
 /// Appends a leaf to a bundle. Panics if the leaf exceeds 65,535 bytes.
 pub fn push(bundle: &mut Vec<u8>, leaf: &[u8]) {
     push_with(bundle, |bundle| bundle.extend_from_slice(leaf))
-        .expect("a leaf is cut to size when it is encoded");
+        .expect("an encoded leaf has at most 65,535 bytes");
 }
 
 /// Appends the output of `write` as one leaf and returns its offset. Returns `None` and leaves the

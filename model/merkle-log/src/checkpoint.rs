@@ -30,6 +30,7 @@ impl Checkpoint {
         (checkpoint.to_string() == text).then_some(checkpoint)
     }
 
+    /// Returns the tree size and root hash, in the form that proof verification takes.
     pub fn tree(&self) -> (u64, Hash) {
         (self.size, self.root)
     }

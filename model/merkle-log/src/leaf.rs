@@ -19,7 +19,9 @@ pub const ROLES: [&str; 5] = ["officer", "user", "auditor", "operator", "admin"]
 /// If an audit leaf lists more keys than this, their names and revisions are omitted to save space.
 const NAMED_KEYS_MAX: usize = 64;
 
+/// An audit record that owns its strings.
 pub type Leaf = LeafOf<String>;
+/// A key reference in an audit record that owns its strings.
 pub type KeyUse = KeyUseOf<String>;
 
 /// One audit record. Fields that do not apply are empty or 0. `T` is `String`, or `&str` to avoid
@@ -169,6 +171,7 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
         postcard::serialize_with_flavor(&topic, Size::default()).expect("counting does not fail")
     }
 
+    /// Decodes an audit leaf. Trailing bytes are rejected.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, LeafDecodeError> {
         match postcard::take_from_bytes(body(bytes)?) {
             Ok((leaf, [])) => Ok(leaf),
@@ -182,6 +185,7 @@ impl<'a, T: LeafText<'a>> LeafOf<T> {
         self.again.iter().chain(&self.lost).copied()
     }
 
+    /// Returns the value of the audit record's detail field with this name.
     pub fn detail(&self, name: &str) -> Option<&str> {
         self.details
             .iter()
@@ -195,6 +199,7 @@ impl LeafHeader {
     /// measured with [`LeafHeader::capped_elapsed`].
     pub const RETRY_WINDOW_MS: u64 = 20_000;
 
+    /// Decodes only the header of an encoded audit leaf.
     pub fn parse(leaf: &[u8]) -> Result<Self, LeafDecodeError> {
         Self::split(leaf).map(|(stamp, _)| stamp)
     }
@@ -204,8 +209,8 @@ impl LeafHeader {
         postcard::take_from_bytes(body(leaf)?).map_err(|_| LeafDecodeError::Malformed)
     }
 
-    /// Returns the time between two consecutive leaves, capped at one second so that a clock jump
-    /// cannot end the retry window early.
+    /// Returns the time between two consecutive audit leaves, capped at one second so that a clock
+    /// jump cannot end the search for a request's retries early.
     pub fn capped_elapsed(before: u64, after: u64) -> u64 {
         after.saturating_sub(before).min(1_000)
     }

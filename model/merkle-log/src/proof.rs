@@ -102,10 +102,12 @@ pub struct InclusionProof {
 }
 
 impl InclusionProof {
+    /// Formats the proof in the text format of c2sp.org/tlog-proof.
     pub fn to_text(&self) -> String {
         format!("{HEADER}\nindex {}\n{}\n{}", self.leaf, lines(&self.hashes), self.note)
     }
 
+    /// Parses a proof in the text format of c2sp.org/tlog-proof, without verifying it.
     pub fn parse(text: &str) -> Option<Self> {
         let (proof, note) = text.split_once("\n\n")?;
         let mut lines = proof.strip_prefix(HEADER)?.strip_prefix("\nindex ")?.split('\n');

@@ -63,11 +63,13 @@ impl Tile {
         0..size.checked_ilog2().map_or(0, |bits| bits / Self::HEIGHT + 1)
     }
 
+    /// Returns the range of leaf indexes that this tile covers.
     pub fn leaves(self) -> Range<u64> {
         let first = self.index * Self::WIDTH;
         first << self.height()..(first + self.width) << self.height()
     }
 
+    /// Returns the subtrees whose root hashes make up this tile, from left to right.
     pub fn subtrees(self) -> impl Iterator<Item = Subtree> {
         (0..self.width)
             .map(move |at| Subtree { level: self.height(), index: self.index * Self::WIDTH + at })

@@ -5,8 +5,10 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+/// The SHA-256 hash of a Merkle tree node.
 pub type Hash = [u8; 32];
 
+/// Hashes a leaf as in RFC 6962: SHA-256 of a zero byte followed by the leaf.
 pub fn leaf_hash(leaf: &[u8]) -> Hash {
     Sha256::new().chain_update([0]).chain_update(leaf).finalize().into()
 }
@@ -60,7 +62,8 @@ pub struct Frontier {
 }
 
 impl Frontier {
-    /// `None` unless there is a hash for each of the subtrees that cover `0..size`.
+    /// Creates a Merkle tree frontier. Returns `None` unless there is one hash for each set bit of
+    /// `size`.
     pub fn new(size: u64, hashes: Vec<Hash>) -> Option<Self> {
         (size < 1 << 63 && hashes.len() == size.count_ones() as usize)
             .then_some(Self { size, hashes })
@@ -74,6 +77,7 @@ impl Frontier {
         &self.hashes
     }
 
+    /// Appends a leaf to the Merkle tree.
     pub fn push(&mut self, leaf: &[u8]) {
         self.push_with_callback(leaf, |_, _| {});
     }
@@ -91,6 +95,7 @@ impl Frontier {
         self.size += 1;
     }
 
+    /// Computes the root hash of the Merkle tree.
     pub fn root(&self) -> Hash {
         fold(&self.hashes)
     }

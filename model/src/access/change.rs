@@ -50,7 +50,8 @@ impl AccessChange {
             | Self::RefuseCredential(_)
             | Self::RevokeMachine(_)
             | Self::RevokeSecret(_)
-            // These two may be needed before any of the revocations above can be requested.
+            // Enabling access control and recovering admin access are allowed on a nearly full
+            // disk, because a revocation may need them first.
             | Self::BeginAccess(_)
             | Self::RecoverAccess(_) => true,
             Self::CreateToken(_)
@@ -101,6 +102,7 @@ pub struct CreateToken {
     pub ttl: Option<Span>,
 }
 
+/// Revokes a bearer token and all of its child tokens.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RevokeToken {
     pub id: TokenId,
@@ -161,6 +163,7 @@ pub struct RecoverAccess {
     pub ttl: Span,
 }
 
+/// Grants a role to a principal or group within a scope.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct CreateBinding {
     pub id: BindingId,
@@ -169,6 +172,7 @@ pub struct CreateBinding {
     pub scope: Scope,
 }
 
+/// Deletes a role binding.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct DeleteBinding {
     pub scope: Scope,

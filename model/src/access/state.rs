@@ -1,7 +1,7 @@
 //! Access control records: credentials and role bindings. Secrets are stored only as digests.
 //!
 //! A record that access decisions depend on must have its revision as the first field: see
-//! [`crate::Anchor::Revised`].
+//! [`crate::ReadSetEntry::Revised`].
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -26,7 +26,8 @@ impl<R: Records> ApplyContext<'_, R> {
                 Some(token) if token.expires_at.is_none_or(|expires| expires > self.now) => Ok(()),
                 Some(_) | None => Err(Reject::Revoked.into()),
             },
-            // The credentials of these principals are validated through the command's read set.
+            // Users, services and machines need no revocation check here, because read-set
+            // validation detects changes to their credentials.
             Principal::User(..) | Principal::Service(..) | Principal::Machine(_)
                 if view::access(&self.draft)?.is_some() =>
             {

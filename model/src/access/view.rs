@@ -15,6 +15,7 @@ pub fn token(records: &impl Records, id: TokenId) -> Result<Option<Token>, State
     read(records, &at::token(id))
 }
 
+/// Looks up a bearer token by the SHA-256 of its text.
 pub fn token_by_digest(
     records: &impl Records,
     digest: &[u8; 32],
@@ -71,6 +72,7 @@ pub fn token_ids(
     range(records, &at::token_names(namespace, are_sessions), after.map(str::as_bytes), limit)
 }
 
+/// Returns a principal's revision and revocation cutoff, or the defaults if none are stored.
 pub fn account(records: &impl Records, principal: &Principal) -> Result<Account, StateReadError> {
     Ok(read(records, &at::account(principal))?.unwrap_or_default())
 }
@@ -148,6 +150,7 @@ pub fn secret_by_digest(
     found.map_or(Ok(None), |(machine, id)| read(records, &at::secret(machine, id)))
 }
 
+/// Returns the deny-list entry for the JWT or certificate with this digest, if there is one.
 pub fn denied_credential(
     records: &impl Records,
     digest: &[u8; 32],
@@ -155,6 +158,7 @@ pub fn denied_credential(
     read(records, &at::denied_credential(digest))
 }
 
+/// Returns the groups that a principal was last seen with.
 pub fn group_observation(
     records: &impl Records,
     principal: &Principal,

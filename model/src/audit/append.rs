@@ -19,8 +19,8 @@ impl<R: Records> ApplyContext<'_, R> {
             LeafHeader { at: head.end.at.0, index: self.revision.0, term: self.term, ..leaf.stamp };
         let bytes = leaf.push_to(&mut self.leaves);
         head.end.bytes += bytes.len() as u64;
-        // If a tile spans several segment files, keep its hashes in the state, so that it can still
-        // be served after the first file is pruned.
+        // If a Merkle tile spans several audit log files, keep its hashes in the replicated state,
+        // so that the tile can still be served after the first file is pruned.
         let spans_segments = head.segment_level < 2 * Tile::HEIGHT;
         head.tree.push_with_callback(bytes, |subtree, hash| {
             if subtree.level >= head.segment_level

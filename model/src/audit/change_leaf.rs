@@ -132,7 +132,7 @@ fn key_metadata(change: &KeyChange) -> (Option<&CreateKey>, Option<&KeyPatch>) {
 
 #[expect(
     clippy::wildcard_enum_match_arm,
-    reason = "for the others the action and the receipt say it all"
+    reason = "other changes need no details beyond the action and the receipt"
 )]
 fn change_details(change: &Change) -> Details {
     match change {
@@ -290,7 +290,7 @@ fn cluster_details(change: &ClusterChange) -> Details {
 
 #[expect(
     clippy::wildcard_enum_match_arm,
-    reason = "the others say nothing that the change does not"
+    reason = "other receipts add no audit details"
 )]
 fn receipt_details(receipt: &Receipt) -> Details {
     match receipt {

@@ -21,8 +21,8 @@ pub struct AuditHead {
     pub end: AuditMark,
     /// The Raft term of the last batch of audited operations.
     pub term: u64,
-    /// For every audit leaf below this index, the result was either passed to its request or
-    /// recorded as lost.
+    /// For every operation recorded below this audit leaf index, the leader has either delivered
+    /// the result or recorded that it was lost.
     pub answered: u64,
     /// The pending audit leaf of a restore or recovery, which happens outside the Raft log. The
     /// next command appends it.
@@ -127,6 +127,7 @@ pub struct CosignedHead {
     pub members: BTreeMap<NodeId, Vec<u8>>,
 }
 
+/// The replicated settings of the audit log.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct AuditSettings {
     /// If true, read requests are counted per principal and action instead of getting individual
@@ -164,6 +165,7 @@ impl Default for AuditSettings {
     }
 }
 
+/// A partial update of [`AuditSettings`]. `None` leaves a field unchanged.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct AuditSettingsPatch {
     pub counts_reads: Option<bool>,

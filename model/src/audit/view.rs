@@ -18,6 +18,7 @@ pub fn audit_log(records: &impl Records) -> Result<Option<AuditLog>, StateReadEr
     read(records, &at::audit_log())
 }
 
+/// Returns the newest audit checkpoint that a majority of the members has cosigned.
 pub fn cosigned(records: &impl Records) -> Result<Option<CosignedHead>, StateReadError> {
     read(records, &at::cosigned())
 }

@@ -106,6 +106,7 @@ pub struct Tick {
     pub readings: BTreeMap<NodeId, Time>,
 }
 
+/// Updates the minimum key destruction delay and the idempotency window.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchSettings(pub SettingsPatch);
 
@@ -139,7 +140,8 @@ pub struct PatchKeySettings {
     pub keys: KeySettingsPatch,
 }
 
-/// Updates the `minting` setting, plus all settings of `PatchKeySettings`.
+/// Updates whether callers may grant themselves more permissions (`minting`), plus all settings of
+/// `PatchKeySettings`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchMinting {
     pub others: PatchKeySettings,

@@ -35,7 +35,7 @@ pub struct NewerFormat {
     pub most: u16,
 }
 
-/// Fails if the state format `found` is newer than the newest one that the node supports.
+/// Fails if a state format is newer than `max`, the newest one that this node supports.
 pub fn check_format_supported(found: u16, max: u16) -> Result<(), NewerFormat> {
     if found > max { Err(NewerFormat { found, most: max }) } else { Ok(()) }
 }

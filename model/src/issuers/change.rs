@@ -106,6 +106,7 @@ fn hash(bytes: &[u8]) -> String {
     hex::encode(Sha256::digest(bytes))
 }
 
+/// Creates or replaces a trusted issuer of JWTs or client certificates.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct PutIssuer {
     pub name: Name,
@@ -124,6 +125,7 @@ pub struct JwksFetchAttempt {
     pub error: Option<String>,
 }
 
+/// Deletes a credential issuer and its verification keys.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct DeleteIssuer {
     pub name: Name,

@@ -31,6 +31,7 @@ pub struct IssuerBody {
     pub keys: Vec<JwtKey>,
 }
 
+/// How an issuer's credentials are verified and mapped to principals and groups.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct IssuerConfig {
     pub kind: IssuerKind,
@@ -48,6 +49,7 @@ pub enum CredentialRules {
     JwtsWithOptions(Box<JwtIssuer>, JwtOptions),
 }
 
+/// The configuration of an identity provider that issues JWTs.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct JwtIssuer {
     pub rules: JwtRules,
@@ -80,6 +82,7 @@ pub struct JwksFetchStatus {
 }
 
 impl IssuerConfig {
+    /// Returns the issuer's JWT configuration, or `None` for a certificate issuer.
     pub fn jwts(&self) -> Option<&JwtIssuer> {
         match &self.vouches {
             CredentialRules::Jwts(jwts) | CredentialRules::JwtsWithOptions(jwts, _) => Some(jwts),

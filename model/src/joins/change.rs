@@ -60,6 +60,7 @@ impl JoinChange {
     }
 }
 
+/// Creates a token with which new nodes can request to join the cluster.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CreateJoinToken {
     pub id: TokenId,

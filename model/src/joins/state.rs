@@ -33,6 +33,7 @@ impl JoinToken {
     }
 }
 
+/// Whether a node's join request has been approved.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum JoinStatus {
     AwaitingApproval,

@@ -69,6 +69,7 @@ pub struct NewEpoch {
     pub made_by: NodeId,
 }
 
+/// Starts a KEK rotation by distributing a new KEK to the members.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ProposeEpoch(pub NewEpoch);
 

@@ -32,6 +32,7 @@ pub fn versions_under_epoch(
     found.iter().map(|(record, _)| at::parse_under(record)).collect()
 }
 
+/// Returns how many wrap operations were performed under a KEK epoch.
 pub fn wraps(records: &impl Records, epoch: Epoch) -> Result<WrapCounts, StateReadError> {
     Ok(read(records, &at::wraps(epoch))?.unwrap_or_default())
 }

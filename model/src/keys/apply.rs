@@ -116,7 +116,8 @@ impl<R: Records> ApplyContext<'_, R> {
             self.draft.put(at::staged(key.id, version), &Staging::Promoted { at: self.now });
             key.schedule_rotation(self.now);
         }
-        // A regular rotation must not postpone the retirement of older versions, or none would retire.
+        // Restart the retirement delay of old versions only if the primary changes out of order. If
+        // every regular rotation restarted it, no version might ever retire.
         if !is_staged || version != key.primary.next() {
             key.life.retirement.not_before = self.now;
         }

@@ -106,8 +106,8 @@ impl KeyChange {
             | Self::UpdateKey(_)
             | Self::AmendKey(_)
             | Self::RestoreKey(_) => true,
-            // `TakeStep` may carry a compromise reason, but every key record has space reserved for
-            // it.
+            // A lifecycle transition may store the reason for a compromise, but needs no size
+            // check: every key record has space reserved for that text.
             Self::TakeStep(_)
             | Self::SetPrimary(_)
             | Self::BeginImport(_)
@@ -165,6 +165,7 @@ pub struct KeyChangeTarget {
     pub revision: Option<Revision>,
 }
 
+/// Creates a key with its first version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CreateKey {
     pub namespace: Namespace,
@@ -181,6 +182,7 @@ pub struct CreateKey {
     pub wrapped: WrappedMaterial,
 }
 
+/// Updates a key's description, labels, rotation period or deletion protection.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct UpdateKey {
     pub target: KeyChangeTarget,
@@ -210,6 +212,7 @@ pub struct KeyPatch {
     pub deletion_protection: Option<bool>,
 }
 
+/// Adds a new version to a key and makes it primary.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RotateKey {
     pub target: KeyChangeTarget,
@@ -219,11 +222,13 @@ pub struct RotateKey {
     pub wrapped: WrappedMaterial,
 }
 
+/// Re-enables a disabled or suspended key.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct EnableKey {
     pub target: KeyChangeTarget,
 }
 
+/// Disables a key, which blocks all cryptographic operations with it.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct DisableKey {
     pub target: KeyChangeTarget,
@@ -237,23 +242,27 @@ pub struct ScheduleKeyDestruction {
     pub after: Option<Span>,
 }
 
+/// Cancels a key's scheduled destruction and leaves the key disabled.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CancelKeyDestruction {
     pub target: KeyChangeTarget,
 }
 
+/// Re-enables a disabled or suspended key version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct EnableVersion {
     pub target: KeyChangeTarget,
     pub version: Version,
 }
 
+/// Disables one version of a key.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct DisableVersion {
     pub target: KeyChangeTarget,
     pub version: Version,
 }
 
+/// Schedules the destruction of one key version after a waiting period.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ScheduleVersionDestruction {
     pub target: KeyChangeTarget,
@@ -261,6 +270,7 @@ pub struct ScheduleVersionDestruction {
     pub after: Option<Span>,
 }
 
+/// Cancels a key version's scheduled destruction and leaves the version disabled.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CancelVersionDestruction {
     pub target: KeyChangeTarget,
@@ -291,6 +301,7 @@ pub struct TakeStep {
     pub step: LifecycleStep,
 }
 
+/// Makes an existing version the key's primary version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SetPrimary {
     pub target: KeyChangeTarget,

@@ -1,7 +1,7 @@
-//! What the owner of a key must still decide after a restore, a recovery or a lost HSM.
+//! Determines which keys need their owner's attention after a restore, a recovery or a lost HSM.
 //!
-//! The answer is derived from the key's versions rather than stored, so it is also right for an incident
-//! that happened under an older format. Only the owner's acceptance is a record.
+//! The result is computed from the key's versions rather than stored, so it also covers incidents
+//! that happened under an older state format. Only an owner's acceptance of the risk is stored.
 
 use std::collections::BTreeSet;
 

@@ -39,7 +39,7 @@ mod tests {
     use super::*;
 
     #[derive(Debug, Deserialize, PartialEq, Serialize)]
-    #[expect(clippy::option_option, reason = "as the fields that are read this way")]
+    #[expect(clippy::option_option, reason = "the adapter under test exists for nested options")]
     struct Field(#[serde(with = "super")] Option<Option<u32>>);
 
     #[test]

@@ -82,7 +82,7 @@ pub struct Retirement {
     pub next_at: Option<Time>,
 }
 
-/// The record of a version that was added before it became primary.
+/// The status of a staged key version, which is added first and made primary later.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) enum Staging {
     Waiting,

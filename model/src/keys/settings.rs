@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::lifecycle::Edit;
 
+/// Cluster-wide restrictions on key rotation, destruction and algorithms.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KeySettings {
     /// The shortest rotation period that a key may have. `None` selects the default.
@@ -14,6 +15,7 @@ pub struct KeySettings {
     pub draft_algorithms: bool,
 }
 
+/// A partial update of [`KeySettings`].
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeySettingsPatch {

@@ -141,6 +141,7 @@ pub struct Key {
 }
 
 impl Key {
+    /// Returns the key's newest version, which need not be the primary one.
     pub fn latest(&self) -> Version {
         self.life.latest.unwrap_or(self.primary)
     }
@@ -170,7 +171,7 @@ impl Key {
             && self.has_label("jwks", "true")
     }
 
-    /// The scheme that the label `jwt-alg` chooses for an RSA key.
+    /// Returns the JWT signature scheme that an RSA key's `jwt-alg` label selects.
     pub fn jws_scheme(&self) -> Option<Scheme> {
         let (_, name) = self.labels.iter().find(|label| label.0.as_str() == Scheme::JWT_LABEL)?;
         Scheme::from_rsa_jws(name.as_str()).filter(|_| self.algorithm.family() == Family::Rsa)
@@ -196,7 +197,8 @@ impl Key {
             || self.purpose == Purpose::Derive
     }
 
-    /// Whether others rely on a particular version: they pinned its public key, or they check its MACs.
+    /// Whether external systems depend on a specific version of this key, because they pinned its
+    /// public key or verify its MACs.
     pub fn has_relying_parties(&self) -> bool {
         self.algorithm.has_public_key() || self.purpose == Purpose::Mac
     }

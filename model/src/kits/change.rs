@@ -45,6 +45,7 @@ pub struct PinKit {
     pub kit: Kit,
 }
 
+/// Removes a recovery kit, so that later KEKs are no longer wrapped for it.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct DropKit {
     pub id: KitId,

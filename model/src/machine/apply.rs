@@ -40,7 +40,7 @@ pub struct Effects {
 ///
 /// # Errors
 ///
-/// Returns `Broken` if a record cannot be decoded. The replica must then stop.
+/// Returns [`StateReadError`] if a record cannot be decoded. The replica must then stop.
 pub fn apply(
     records: &impl Records,
     (term, index): (u64, u64),

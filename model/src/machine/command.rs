@@ -41,6 +41,7 @@ impl Command {
         bytes
     }
 
+    /// Decodes a command from the Raft log, including any request metadata that follows it.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, RecordDecodeError> {
         let (command, rest) = decode_first(bytes)?;
         let attribution = (!rest.is_empty()).then(|| decode(rest)).transpose();

@@ -24,7 +24,8 @@ use crate::cluster::{ClusterChange, Settings};
 const OPERATION_WINDOW: Span = Span(10 * 60 * 1000);
 /// The maximum number of unexpired idempotency keys per principal.
 const IDEMPOTENCY_KEYS_MAX: u64 = 10_000;
-/// Expired records removed with each change: more than a change adds, so none pile up.
+/// The number of expired records that each change removes. It exceeds the number that a change
+/// adds, so expired records do not accumulate.
 const EXPIRIES_PER_CHANGE: usize = 4;
 /// The number of expired records that each periodic `Tick` command removes.
 const EXPIRIES_PER_TICK: usize = 256;

@@ -33,6 +33,7 @@ impl<'a, R: Records> Draft<'a, R> {
         self.changes.values().flatten().map(Vec::len).max().unwrap_or(0)
     }
 
+    /// Returns the buffered writes, for the caller to store.
     pub fn into_changes(self) -> Changes {
         self.changes
     }

@@ -83,6 +83,7 @@ impl Principal {
 }
 
 impl RoleHolder {
+    /// Parses the text form of a principal or of a group (`group:<issuer>/<name>`).
     pub fn parse(text: &str) -> Option<Self> {
         match text.strip_prefix("group:") {
             Some(rest) => {

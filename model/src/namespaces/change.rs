@@ -75,6 +75,7 @@ impl NamespaceChange {
     }
 }
 
+/// Creates a namespace with its labels and quotas.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct CreateNamespace {
     pub name: Namespace,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use model_types::{KeyName, Label, Namespace, Revision, Time};
 use serde::{Deserialize, Serialize};
 
+/// The stored status, labels and quotas of a namespace.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct NamespaceRecord {
     /// The revision of the namespace's access rules. It changes with the namespace itself, its
@@ -18,6 +19,7 @@ pub struct NamespaceRecord {
     pub revision: Revision,
 }
 
+/// Whether a namespace is active, frozen or deleted.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum NamespaceState {
     Active,

@@ -59,6 +59,8 @@ pub enum ReadValidation {
 }
 
 impl ReadValidation {
+    /// Determines how the read of one record is validated at commit. `value` is `None` if the
+    /// record was absent.
     pub fn for_record(record: &[u8], value: Option<&[u8]>) -> Result<Self, StateReadError> {
         Ok(Self::Entry(match (record, value) {
             ([tables::CLOCK | tables::TOKEN_DETAILS | tables::ISSUER_FETCH, ..], _)
@@ -125,11 +127,13 @@ impl ReadValidation {
 }
 
 impl ReadSetEntry {
+    /// Creates a read-set entry that requires the key to keep its current revision.
     pub fn for_key(Key { id, namespace, name, revision, .. }: &Key) -> Self {
         let (namespace, name) = (namespace.clone(), name.as_str().to_owned());
         Self::Key { id: *id, namespace, name, revision: *revision }
     }
 
+    /// Creates a read-set entry that requires the key version to keep its current revision.
     pub fn for_version(key: KeyId, KeyVersion { version, revision, .. }: &KeyVersion) -> Self {
         Self::Version { key, version: *version, revision: *revision }
     }

@@ -64,6 +64,7 @@ pub struct PutPolicy {
     pub expected: Option<Revision>,
 }
 
+/// Deletes a Cedar policy from a scope.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct DeletePolicy {
     pub scope: Scope,

@@ -32,6 +32,7 @@ pub fn policies(
     records.scan(&prefix, after.as_deref(), limit)?.iter().map(read).collect()
 }
 
+/// Whether any key in the namespace has its own policies.
 pub fn has_key_policies(
     records: &impl Records,
     namespace: &Namespace,

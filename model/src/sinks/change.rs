@@ -48,6 +48,7 @@ impl SinkChange {
     }
 }
 
+/// Creates or replaces an audit sink.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PutSink {
     pub id: String,
@@ -63,6 +64,7 @@ pub struct PutSink {
     pub position: Option<u64>,
 }
 
+/// Deletes an audit sink and destroys the key that encrypts its secret.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct DeleteSink {
     pub id: String,

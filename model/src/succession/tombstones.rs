@@ -49,7 +49,8 @@ impl<R: Records> ApplyContext<'_, R> {
         Ok(())
     }
 
-    /// Restores a compromise, deactivation or suspension. Returns whether that satisfies the tombstone.
+    /// Reapplies the compromise, deactivation or suspension that a tombstone records. Returns
+    /// `true` if the restored key or version needs no further restriction.
     fn restore_lifecycle(&mut self, tombstone: &Tombstone) -> Result<bool, ApplyError> {
         let Some(mut key) = view::key_by_id(&self.draft, tombstone.key)? else { return Ok(true) };
         let suspends = |state| tombstone.still_processes && state == KeyState::Enabled;

@@ -150,7 +150,7 @@ pub(super) fn history() -> (Replica, Vec<Command>) {
         replica.run(command).unwrap();
         kept_from.push(view::audit_log(&replica.records).unwrap().unwrap().kept_from);
     }
-    assert_eq!(kept_from[5..7], [0, 4], "files go when the prune is cosigned");
+    assert_eq!(kept_from[5..7], [0, 4], "files are freed only after the pruning is cosigned");
     (replica, commands)
 }
 
@@ -205,11 +205,11 @@ fn a_request_is_counted_whole_or_not_at_all() {
         view::usage(&replica.records, key.id, Version::FIRST).unwrap().protected.uses,
         (1 << 32) - 1
     );
-    assert_eq!(replica.key("k").revision, key.revision, "counts move no revision");
+    assert_eq!(replica.key("k").revision, key.revision, "usage counts must not change the revision");
     assert_eq!(
         view::rotations_due(&replica.records, replica.now, 9).unwrap(),
         [key.id],
-        "it is worn"
+        "the key must be due for rotation"
     );
 }
 
@@ -245,7 +245,7 @@ fn only_the_marked_head_is_signed_and_tallies_are_rate_limited() {
     replica.advance_time(Span(10_000));
     replica.expect_ok(tally(2));
     let is_count = |leaf: &&Vec<u8>| Leaf::parse(leaf).unwrap().action == "strangers";
-    assert_eq!(replica.leaves.iter().filter(is_count).count(), 2, "what is sent twice counts once");
+    assert_eq!(replica.leaves.iter().filter(is_count).count(), 2, "a repeated report must be counted once");
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn repeated_operation_is_applied_once() {
     let command = replica.command(create("k", |_| {}));
     let first = replica.run(&command);
     let before = replica.records.clone();
-    assert_eq!(replica.run(&command), first, "and is answered the same");
+    assert_eq!(replica.run(&command), first, "a retry must get the same response");
     // A retry of the same operation may carry different key material and ids.
     let mut again = command.clone();
     again.change = create("k", |new| new.id = model_types::KeyId(id(77)));
@@ -68,7 +68,7 @@ fn idempotency_keys_are_per_principal() {
     let exists = Err(Reject::AlreadyExists("the key k".into()));
     assert_eq!(submit("b", "x", 1, create("k", |_| {})), exists, "another principal");
     assert_eq!(submit("a", "y", 1, create("k", |_| {})), exists, "another name");
-    assert!(submit("a", "y", 2, create("l", |_| {})).is_ok(), "a refusal is not remembered");
+    assert!(submit("a", "y", 2, create("l", |_| {})).is_ok(), "a rejection must not be stored");
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn responses_with_secrets_are_not_replayed() {
         assert_eq!(replica.run(&command), done, "the same operation");
         let mut again = replica.command(change);
         again.idempotency = Some(idempotency_key(&format!("x{number}"), 1));
-        assert_eq!(replica.run(&again), done, "the same name");
+        assert_eq!(replica.run(&again), done, "the same idempotency key");
         again.idempotency = Some(idempotency_key(&format!("x{number}"), 2));
         assert_eq!(replica.run(&again), Err(Reject::IdempotencyKeyReused));
     }
@@ -170,8 +170,8 @@ fn idempotency_keys_are_limited_per_principal() {
     let (effects, outcome) = submit(&records, "b", true);
     assert_eq!(effects, Effects::default());
     assert_eq!(outcome, Err(Reject::TooManyIdempotencyKeys));
-    assert!(submit(&records, "b", false).1.is_ok(), "an unnamed request is not counted");
-    assert!(submit(&records, "a", true).1.unwrap().replayed, "a live name is still answered");
+    assert!(submit(&records, "b", false).1.is_ok(), "a request without an idempotency key is not limited");
+    assert!(submit(&records, "a", true).1.unwrap().replayed, "an unexpired idempotency key must still be replayed");
 }
 
 #[test]

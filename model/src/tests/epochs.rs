@@ -85,7 +85,7 @@ fn a_kek_is_replaced_without_leaving_a_blob_behind() {
         (retire(2), "the state does not allow that: 3 versions are under epoch 2"),
     ]);
     let retired = view::epoch(&replica.records, Epoch(1)).unwrap().unwrap();
-    assert!(retired.shares.is_empty(), "nothing is left that could bring the KEK back");
+    assert!(retired.shares.is_empty(), "a retired KEK must have no wrapped copies");
     assert_eq!(retired.forgotten, [N1].into());
 }
 
@@ -131,7 +131,7 @@ fn a_newer_proposal_abandons_one_that_was_not_activated() {
     assert_eq!(
         summarize(&replica.submit(retire(3))),
         "epoch 3 Retired",
-        "nothing came to be under it"
+        "the epoch never wrapped a key"
     );
 }
 
@@ -155,5 +155,5 @@ fn receipts_contain_no_kek_shares() {
         assert!(epoch.shares.is_empty());
     }
     let stored = view::epoch(&replica.records, Epoch(2)).unwrap().unwrap();
-    assert_eq!(stored.shares.len(), 3, "the state keeps them");
+    assert_eq!(stored.shares.len(), 3, "the stored epoch must keep its shares");
 }

@@ -62,7 +62,7 @@ fn versions_stay_exposed_until_destroyed() {
     let lost_at = view::now(&replica.records).unwrap();
     assert_eq!(replica.exposed(), 3, "the CA's key counts");
     replica.now = replica.now.plus(MINUTE);
-    assert_eq!(summarize(&replica.submit(evict(N3))), "node 3 Removed", "said twice");
+    assert_eq!(summarize(&replica.submit(evict(N3))), "node 3 Removed", "eviction is idempotent");
     let known = view::exposures(&replica.records).unwrap();
     assert_eq!((known[0].at, known[0].epochs.clone()), (lost_at, [Epoch(1)].into()));
 
@@ -94,8 +94,8 @@ fn versions_stay_exposed_until_destroyed() {
     assert_eq!((replica.key("k").primary, replica.key("l").primary), (V2, V2));
     assert_eq!(replica.exposed(), 3, "re-wrapping does not undo it");
     assert_eq!(replica.exposed_at("k", V1), Some(lost_at));
-    assert_eq!(replica.exposed_at("k", V2), None, "made since");
-    assert_eq!(replica.exposed_at("new", V1), None, "made since");
+    assert_eq!(replica.exposed_at("k", V2), None, "created after the HSM was lost");
+    assert_eq!(replica.exposed_at("new", V1), None, "created after the HSM was lost");
 
     // Another KEK rotation does not end a version's exposure. Only destroying the version does.
     replica.expect_ok(propose(3, &[N1, N2]));
@@ -105,7 +105,7 @@ fn versions_stay_exposed_until_destroyed() {
     assert_eq!(replica.exposed(), 3);
     let (target, version) = (target("k"), V1);
     replica.expect_ok(ScheduleVersionDestruction { target, version, after: None });
-    assert_eq!(replica.exposed_at("k", V1), Some(lost_at), "it is there still");
+    assert_eq!(replica.exposed_at("k", V1), Some(lost_at), "the version is not destroyed yet");
     replica.advance_time(DAY);
     assert_eq!(replica.exposed(), 2);
     replica.expect_ok(schedule_destruction("l", None));
@@ -141,8 +141,8 @@ fn lost_hsms_are_tracked_separately() {
         let exposures = view::exposures(&replica.records).unwrap();
         exposures.iter().map(|e| view::count_exposed(&replica.records, e).unwrap()).collect()
     };
-    assert_eq!(counts(&replica), [2, 2], "by node: both opened the key and the CA's");
-    assert_eq!(replica.exposed_at("k", V1), Some(START_TIME), "the first of them counts");
+    assert_eq!(counts(&replica), [2, 2], "each lost HSM exposes the key and the CA key");
+    assert_eq!(replica.exposed_at("k", V1), Some(START_TIME), "the earliest loss is reported");
     assert_eq!(
         replica.expect_rejection(evict(N1)).to_string(),
         "the state does not allow that: node 1 is the last voter: let another one join first"
@@ -154,9 +154,9 @@ fn lost_hsms_are_tracked_separately() {
 fn every_stored_wrap_is_counted() {
     let mut replica = Replica::three_nodes();
     replica.expect_ok(create("k", |_| {}));
-    assert_eq!(replica.wraps(1), 0, "the formats before do not count");
+    assert_eq!(replica.wraps(1), 0, "wraps are not counted before format 3");
     replica.expect_ok(SwitchFormat { to: 3 });
-    assert_eq!(replica.wraps(1), 2, "what is under it was wrapped under it");
+    assert_eq!(replica.wraps(1), 2, "the count starts at the number of wrapped versions");
     replica.expect_ok(rotate("k", 1));
     replica.expect_ok(create("l", |_| {}));
     replica.expect_rejection(create("l", |_| {}));
@@ -166,7 +166,7 @@ fn every_stored_wrap_is_counted() {
     replica.expect_ok(acknowledge(2, N2));
     replica.expect_ok(rewrap("k", 1, 2, V1));
     replica.expect_ok(rewrap("k", 1, 2, V1));
-    assert_eq!((replica.wraps(1), replica.wraps(2)), (4, 1), "what had moved on is not taken in");
+    assert_eq!((replica.wraps(1), replica.wraps(2)), (4, 1), "a repeated re-wrap is not counted");
     for (name, version) in [("k", V2), ("l", V1), ("ca", V1)] {
         replica.expect_ok(rewrap(name, 1, 2, version));
     }
@@ -174,7 +174,7 @@ fn every_stored_wrap_is_counted() {
     replica.advance_time(DAY);
     assert_eq!(replica.wraps(2), 4, "a destroyed version was wrapped nonetheless");
     replica.expect_ok(RetireEpoch { epoch: Epoch(1) });
-    assert_eq!(replica.wraps(1), 0, "nothing more comes to it");
+    assert_eq!(replica.wraps(1), 0, "retiring an epoch removes its count");
 }
 
 #[test]

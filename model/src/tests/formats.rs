@@ -109,7 +109,7 @@ fn format_upgrade_keeps_record_encoding() {
         .iter()
         .filter(|(record, bytes)| before.get(*record) != Some(bytes))
         .collect();
-    assert!(changed.iter().any(|(record, _)| record[0] == 17), "the cluster's record says so");
+    assert!(changed.iter().any(|(record, _)| record[0] == 17), "the cluster record must change");
     for (record, bytes) in changed.iter().filter(|(record, _)| record[0] == 17) {
         let cluster: crate::Cluster = decode(bytes).unwrap();
         assert_eq!((cluster.format, &&encode(&cluster)), (2, bytes), "{record:02x?}");

@@ -152,7 +152,7 @@ fn statements() -> Vec<Sample> {
     let Change::Join(JoinChange::GrantJoins(granted)) = super::changes::grant(50, |grant| {
         (grant.name_pattern, grant.zone) = (Some("kms-*".into()), Some("a".into()));
     }) else {
-        panic!("it grants")
+        panic!("expected a GrantJoins change")
     };
     let grant = granted.grant;
     let voucher = Voucher { grant: grant.clone(), signature: vec![8; 64] };
@@ -160,11 +160,11 @@ fn statements() -> Vec<Sample> {
     let Change::Member(MemberChange::RotateOperators(it)) =
         super::operators::hand_over(&replica, 1, |_| {})
     else {
-        panic!("they hand over")
+        panic!("expected a RotateOperators change")
     };
     let operators = it.link.statement;
     let Change::Kit(KitChange::PinKit(it)) = super::changes::kit(40, |_| {}) else {
-        panic!("it pins a kit")
+        panic!("expected a PinKit change")
     };
     let kit = it.kit;
     vec![
@@ -208,8 +208,8 @@ fn compare(file: &str, samples: Vec<Sample>) {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(file);
     let mut text = String::new();
     for Sample { name, bytes, reencode } in samples {
-        assert_eq!(reencode(&bytes).as_ref(), Ok(&bytes), "{name}: what is written is read");
-        writeln!(text, "{name} {}", hex::encode(bytes)).expect("a string takes all");
+        assert_eq!(reencode(&bytes).as_ref(), Ok(&bytes), "{name}: the encoding must round-trip");
+        writeln!(text, "{name} {}", hex::encode(bytes)).expect("writing to a string cannot fail");
     }
     if std::env::var("GOLDEN").is_ok_and(|verb| verb == "write") {
         std::fs::write(&path, &text).expect("the golden file is written");
@@ -218,7 +218,7 @@ fn compare(file: &str, samples: Vec<Sample>) {
     for (found, expected) in text.lines().zip(golden.lines()) {
         assert_eq!(found, expected, "{file}: the bytes differ from the golden ones");
     }
-    assert_eq!(text.lines().count(), golden.lines().count(), "{file}: as many lines");
+    assert_eq!(text.lines().count(), golden.lines().count(), "{file}: the number of lines differs");
 }
 
 #[test]

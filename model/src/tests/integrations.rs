@@ -16,7 +16,7 @@ fn changes() -> (Replica, [Change; 4]) {
     let Change::Issuer(IssuerChange::PutIssuer(mut issuer)) =
         put_issuer("kms", Some(issuer_keys(1)))
     else {
-        panic!("it puts an issuer")
+        panic!("expected a PutIssuer change")
     };
     let options = JwtOptions {
         require_groups: true,

@@ -58,7 +58,7 @@ fn kits_are_pinned_once_under_a_name_of_their_own() {
         (kit(40, |kit| kit.threshold = 3), "kit kit-40"),
     ]);
     let Receipt::Kit(pinned) = replica.expect_ok(kit(42, |_| {})) else { panic!("not a kit") };
-    assert_eq!(pinned.pinned_at, replica.now, "the log says when");
+    assert_eq!(pinned.pinned_at, replica.now, "the time must come from the replicated clock");
     for number in 43..49 {
         replica.expect_ok(kit(number, |_| {}));
     }
@@ -88,7 +88,7 @@ fn an_epoch_is_escrowed_until_it_is_over() {
     ]);
     assert!(escrowed(&replica, 2).is_empty(), "it was abandoned");
     let both = [40, 41].map(|number| KitId(id(number)));
-    assert_eq!(escrowed(&replica, 3), both, "that a dropped kit has it is not forgotten");
+    assert_eq!(escrowed(&replica, 3), both, "a dropped kit's escrowed KEK must stay listed");
     replica.assert_results([
         (propose_escrowed(4, &ALL, &[40]), "epoch 4 Distributing"),
         (acknowledge(4, N1), "epoch 4 Distributing"),

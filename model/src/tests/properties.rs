@@ -29,7 +29,7 @@ pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
 
 fn change(replica: &Replica, seed: CommandSeed) -> Change {
     let [kind, a, b, c, d, _] = seed.map(u64::from);
-    let small = |number: u64| u32::try_from(number).expect("a die is small");
+    let small = |number: u64| u32::try_from(number).expect("seed values are single bytes");
     let name = NAMES[usize::from(seed[1]) % 3];
     let key = view::key(&replica.records, &model_types::Namespace::default(), name).unwrap();
     let primary = key.as_ref().map_or(1, |key| key.primary.0);
@@ -133,9 +133,9 @@ fn change(replica: &Replica, seed: CommandSeed) -> Change {
             let item = |(key, version)| RewrappedVersion { key, version, wrapped: wrapped(epoch) };
             Change::from(Rewrap { from, items: found.into_iter().map(item).collect() })
         }
-        30 => Change::from(SwitchFormat { to: small(d % 4).try_into().expect("a die is small") }),
+        30 => Change::from(SwitchFormat { to: small(d % 4).try_into().expect("the value is below 4") }),
         31 => kit(40 + a % 3, |kit| {
-            kit.threshold = small(b % 4).try_into().expect("a die is small");
+            kit.threshold = small(b % 4).try_into().expect("the value is below 4");
             kit.name = if c % 5 == 0 { "same".into() } else { format!("kit-{a}") };
         }),
         32 => Change::from(DropKit { id: KitId(id(40 + a % 3)) }),
@@ -341,7 +341,7 @@ fn every_change_rejects_material_under_an_inactive_epoch() {
         (
             {
                 let mut replica = samples::format_2_history().0;
-                replica.create_successor(&plan(&replica)).expect("it is succeeded");
+                replica.create_successor(&plan(&replica)).expect("the recovery plan is valid");
                 replica
             },
             samples::successor_commands(),
@@ -368,7 +368,7 @@ fn every_change_rejects_material_under_an_inactive_epoch() {
                 assert_eq!(refused, Err(Reject::StaleEpoch { active: fits }), "{moved:?}");
                 brought.insert(samples::name(&command.change));
             }
-            replica.run(&command).expect("as it was written it is taken in");
+            replica.run(&command).expect("the unmodified command is accepted");
         }
     }
     let expected = [
@@ -391,7 +391,7 @@ proptest! {
         story in proptest::collection::vec(any::<CommandSeed>(), 1..80),
     ) {
         let mut replica = Replica::three_nodes();
-        let to = u16::try_from(1 + story.len() % 3).expect("it is small");
+        let to = u16::try_from(1 + story.len() % 3).expect("the format is at most 3");
         replica.expect_ok(SwitchFormat { to });
         for name in NAMES {
             replica.expect_ok(create(name, |_| {}));

@@ -320,7 +320,7 @@ pub(super) fn successor_commands() -> Vec<Command> {
 /// Returns the replica and results after a recovery followed by [`successor_commands`].
 pub(super) fn successor_history() -> (Replica, Vec<Outcome>) {
     let (mut replica, mut outcomes) = format_2_history();
-    replica.create_successor(&plan(&replica)).expect("it is succeeded");
+    replica.create_successor(&plan(&replica)).expect("the recovery plan is valid");
     outcomes.extend(successor_commands().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }

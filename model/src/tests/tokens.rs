@@ -47,7 +47,7 @@ fn commands_of_a_revoked_token_are_rejected() {
     replica.expect_ok(token(20));
     replica.advance_time(DAY);
     let late = by_token(&mut replica, create("c", |_| {}));
-    assert_eq!(replica.run(&late), Err(Reject::Revoked), "its time is over");
+    assert_eq!(replica.run(&late), Err(Reject::Revoked), "the token has expired");
 }
 
 #[test]

@@ -22,10 +22,12 @@ pub enum RecordDecodeError {
     Trailing(usize),
 }
 
+/// Encodes a value as a format byte followed by postcard.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![FORMAT]).expect("writing to memory does not fail")
 }
 
+/// Decodes the output of [`encode`], rejecting unknown formats and trailing bytes.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, RecordDecodeError> {
     let (value, rest) = decode_first(bytes)?;
     if rest.is_empty() { Ok(value) } else { Err(RecordDecodeError::Trailing(rest.len())) }

@@ -47,6 +47,8 @@ pub enum SafeguardOverride {
 }
 
 impl SafeguardOverride {
+    /// Returns the operator approval that is needed if the requested audit retention is shorter
+    /// than the current one.
     pub fn for_retention(in_force: Retention, wanted: Option<Retention>) -> Option<Self> {
         wanted.filter(|wanted| *wanted < in_force).map(Self::AuditRetention)
     }

@@ -51,6 +51,7 @@ pub struct OperatorSignatureError;
 pub struct OperatorPublic(pub [u8; 32]);
 
 impl OperatorPublic {
+    /// Verifies an operator's signature on `message` under the domain separator `domain`.
     pub fn verify(
         &self,
         domain: &str,

@@ -7,6 +7,7 @@ pub const NAME_MAX: usize = 253;
 /// The maximum number of names in the cluster-wide `certificate_names` setting.
 pub const CERTIFICATE_NAMES_MAX: usize = 64;
 
+/// The string is neither an IP address nor a valid DNS name.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error(
     "expected an IP address, or a DNS name of at most {NAME_MAX} letters, digits, `-`, `_` and `.`"

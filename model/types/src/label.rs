@@ -23,11 +23,13 @@ pub enum LabelError {
 }
 
 impl Label {
+    /// Validates a label name, which must not be empty.
     pub fn name(text: impl Into<String>) -> Result<Self, LabelError> {
         Self::value(text)
             .and_then(|name| if name.0.is_empty() { Err(LabelError::Text) } else { Ok(name) })
     }
 
+    /// Validates a label value, which may be empty.
     pub fn value(text: impl Into<String>) -> Result<Self, LabelError> {
         let text = text.into();
         let fits = text.len() <= LABEL_MAX && is_plain_line(&text);

@@ -51,6 +51,7 @@ pub enum StateRule {
 }
 
 impl State {
+    /// Looks up whether a key or version in this state allows the operation.
     #[rustfmt::skip]
     pub const fn rule(self, operation: Operation) -> StateRule {
         use StateRule::{Allowed as Y, IfAccepted as A, Denied as N};
@@ -74,8 +75,8 @@ impl State {
         matches!(self.rule(operation), StateRule::Allowed)
     }
 
-    /// Builds the error message for an operation that this state forbids. `what` names the key or
-    /// version.
+    /// Builds the error message for an operation that this state forbids. The argument names the
+    /// key or version.
     pub fn rejection_message(self, what: &str) -> String {
         let why = match self {
             Self::PendingImport => "has no material: import it first",

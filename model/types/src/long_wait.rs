@@ -16,12 +16,12 @@ impl LongWait {
     /// The environment variable from which builds with debug assertions read the divisor.
     pub const DIVISOR_VARIABLE: &str = "CHAOS_WAIT_DIVISOR";
 
-    /// A wait of this length in production.
+    /// Creates a wait that lasts `seconds`, unless a test has shortened it.
     pub const fn from_secs(seconds: u64) -> Self {
         Self(Duration::from_secs(seconds))
     }
 
-    /// The time to wait.
+    /// Returns the time to wait, after applying the divisor that tests can set.
     pub fn duration(self) -> Duration {
         self.0 / DIVISOR.load(Ordering::Relaxed)
     }

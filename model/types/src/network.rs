@@ -13,6 +13,7 @@ pub struct Network {
     prefix: u8,
 }
 
+/// The string is neither an IP address nor a network in CIDR notation.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("must be an IP address, or a network such as 10.0.0.0/8")]
 pub struct NetworkError;

@@ -124,7 +124,8 @@ fn verify_path(
         .map_err(|error| map_webpki_error(&error).unwrap_or(CredentialError::Chain))
 }
 
-/// The checks that webpki leaves out. `path` begins with the leaf and ends with the root.
+/// Checks the CA key usages, path lengths and name constraints that webpki skips, and returns the
+/// path's validity period. `path` runs from the leaf to the root.
 fn check_path(path: &[X509Certificate<'_>]) -> Result<Range<Time>, webpki::Error> {
     for ((index, ca), below) in path.iter().enumerate().skip(1).zip(0..) {
         if !may_sign(ca, below) {
@@ -137,7 +138,7 @@ fn check_path(path: &[X509Certificate<'_>]) -> Result<Range<Time>, webpki::Error
     Ok(path.iter().fold(Time(0)..Time(u64::MAX), overlap))
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other errors tell an admin no more")]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the remaining errors need no specific message")]
 fn map_webpki_error(error: &webpki::Error) -> Option<CredentialError> {
     use webpki::Error;
     Some(match error {

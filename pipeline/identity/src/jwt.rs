@@ -37,6 +37,7 @@ pub struct Jwt<'a> {
 }
 
 impl<'a> Jwt<'a> {
+    /// Parses a compact JWT and checks its header, without verifying the signature.
     pub fn parse(text: &'a [u8]) -> Result<Self, CredentialError> {
         if text.len() > JWT_MAX {
             return Err(CredentialError::JwtTooLarge(text.len()));

@@ -27,7 +27,7 @@ const VALIDATION_LEVEL: u32 = 1;
 
 pub(crate) static VALIDATOR: LazyLock<Validator> = LazyLock::new(|| {
     let parsed = ValidatorSchema::from_cedarschema_str(SCHEMA, Extensions::all_available());
-    Validator::new(parsed.expect("a test parses it").0)
+    Validator::new(parsed.expect("the built-in schema is valid").0)
 });
 
 /// Validates a policy and returns at most 16 errors, in source order.

@@ -47,8 +47,8 @@ impl fmt::Debug for Context<'_> {
             .field("is_forwarded", &self.is_forwarded)
             .field("version", &self.version)
             .field("is_sealed", &self.is_sealed)
-            .field("making", &self.new_key)
-            .field("giving", &self.granted_roles)
+            .field("new_key", &self.new_key)
+            .field("granted_roles", &self.granted_roles)
             .finish_non_exhaustive()
     }
 }
@@ -147,7 +147,7 @@ fn ip(address: IpAddr) -> Value {
 }
 
 fn constructor(name: &str) -> &'static ExtensionFunction {
-    let name = name.parse().expect("it is an identifier");
+    let name = name.parse().expect("the function name is a valid identifier");
     Extensions::all_available().func(&name).expect("Cedar is built with its default extensions")
 }
 

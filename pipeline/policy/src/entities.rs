@@ -36,7 +36,7 @@ static TYPES: LazyLock<[(EntityKind, EntityType); 8]> = LazyLock::new(|| {
         (EntityKind::Resource(ScopeLevel::Namespace), "Namespace"),
         (EntityKind::Resource(ScopeLevel::Key), "Key"),
     ]
-    .map(|(ours, name)| (ours, name.parse().expect("it is an identifier")))
+    .map(|(ours, name)| (ours, name.parse().expect("the type name is a valid identifier")))
 });
 
 /// The Cedar action entities, in the order of `Right::ALL`. Each has its action groups as parents,
@@ -110,7 +110,7 @@ impl RequestEntities {
                 TCComputation::AssumeAlreadyComputed,
                 Extensions::all_available(),
             )
-            .expect("their uids differ");
+            .expect("the entity UIDs are distinct");
         let action = Arc::new(ACTIONS[right as usize].uid().clone());
         Self { principal, action, resource: Arc::new(target), entities, bytes }
     }

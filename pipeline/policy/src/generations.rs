@@ -71,7 +71,7 @@ impl<V> Default for Generation<V> {
 
 impl<V, const BYTES: usize> fmt::Debug for GenerationalCache<V, BYTES> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Generations").finish_non_exhaustive()
+        f.debug_struct("GenerationalCache").finish_non_exhaustive()
     }
 }
 

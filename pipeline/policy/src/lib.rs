@@ -1,6 +1,6 @@
 //! Authorization with roles and Cedar policies.
 //!
-//! A [`AccessQuery`] contains every input of a decision: this crate has no I/O and no clock. Roles are
+//! An [`AccessQuery`] contains every input of a decision: this crate has no I/O and no clock. Roles are
 //! checked without Cedar. Cedar evaluates only the conditions of statements whose principal, action
 //! and resource constraints match (the *slice*), and [`VerdictCache`] caches the results. The caller
 //! must enforce frozen namespaces.

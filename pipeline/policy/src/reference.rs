@@ -25,12 +25,12 @@ use crate::verdict::Verdict;
 pub const ROLES: &str = include_str!("roles.cedar");
 
 static TEMPLATES: LazyLock<HashMap<TokenRole, Arc<Template>>> = LazyLock::new(|| {
-    let set = parse_policyset(ROLES).expect("a test parses it");
+    let set = parse_policyset(ROLES).expect("the built-in role templates are valid");
     let template = |role: &TokenRole| {
         let id = format!("role.{role}");
         let mut all = set.templates();
         let own = all.find(|one| one.annotations().any(|(_, value)| value.as_ref() == id));
-        (*role, Arc::new(own.expect("a test finds every role").clone()))
+        (*role, Arc::new(own.expect("every role has a template").clone()))
     };
     TokenRole::ALL.iter().map(template).collect()
 });

@@ -15,6 +15,7 @@ use crate::resource::Resource;
 use crate::rights::Rights;
 use crate::syntax::{ParsedStatement, operands};
 
+/// Whether a Cedar statement allows or denies the requests that it matches.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Effect {
     Permit,
@@ -123,10 +124,12 @@ impl Statement {
         self.resources.matches(resource)
     }
 
+    /// Whether the statement has a `when` or `unless` clause.
     pub fn is_conditional(&self) -> bool {
         self.needs.depth > 0
     }
 
+    /// Returns the request attributes that the statement's conditions read.
     pub fn mentions(&self) -> AttributeSet {
         self.needs.mentions.public()
     }

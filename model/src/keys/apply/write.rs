@@ -252,7 +252,7 @@ impl Key {
         let version_salt = u128::from(self.latest().0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let drawn = u128::from_be_bytes(self.id.0) ^ version_salt;
         let early = self.life.jitter.map_or(0, |jitter| drawn % (u128::from(jitter.0) + 1));
-        let early = u64::try_from(early).expect("it is at most the jitter");
+        let early = u64::try_from(early).expect("the offset is at most the jitter, which is a u64");
         if let Some(rotation) = &mut self.rotation {
             rotation.next_at = since.plus(Span(rotation.period.0.saturating_sub(early)));
         }

@@ -42,6 +42,7 @@ macro_rules! rights {
         }
 
         impl Right {
+            /// Returns the action groups that contain this permission.
             pub const fn groups(self) -> &'static [RightGroup] {
                 match self {
                     $($(Self::$right)|+ => &[$(RightGroup::$group),+],)+
@@ -154,10 +155,12 @@ impl Right {
         self.is_in(&[RightGroup::ManageAccess, RightGroup::RevokeAccess, RightGroup::ReadAccess])
     }
 
+    /// Whether this permission is in the `revoke_keys` or `revoke_access` group.
     pub fn revokes(self) -> bool {
         self.is_in(&[RightGroup::RevokeKeys, RightGroup::RevokeAccess])
     }
 
+    /// Whether this permission is in one of the read-only groups.
     pub fn reads(self) -> bool {
         use RightGroup::{ReadAccess, ReadAuditLog, ReadCluster, ReadKeys};
         self.is_in(&[ReadKeys, ReadAccess, ReadCluster, ReadAuditLog])
@@ -190,6 +193,7 @@ impl Right {
 }
 
 impl TokenRole {
+    /// Whether this built-in role includes the permission.
     pub fn has(self, right: Right) -> bool {
         use RightGroup as Group;
         let (groups, extra_rights): (&[Group], &[Right]) = match self {

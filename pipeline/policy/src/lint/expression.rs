@@ -14,7 +14,7 @@ pub(super) struct Term<'a> {
     pub(super) denies: bool,
 }
 
-/// All subexpressions, each before its operands.
+/// Returns all subexpressions of a statement's conditions, each before its operands.
 pub(super) fn terms(statement: &Statement) -> Vec<Term<'_>> {
     let term = |expression, denies| {
         let offset = Expr::source_loc(expression).map_or(start(statement.cedar.loc()), Loc::start);
@@ -47,7 +47,8 @@ pub(super) fn evaluate(expression: &Expr, known: &dyn Fn(&Expr) -> Option<bool>)
     if values.contains(&Some(decisive)) { Some(decisive) } else { values[0].and(values[1]) }
 }
 
-/// The pairs that `==`, `contains`, `containsAll` or `containsAny` compares, in both orders.
+/// Returns the operand pairs that a Cedar `==`, `contains`, `containsAll` or `containsAny`
+/// compares, each in both orders.
 pub(super) fn compared(expression: &Expr) -> Vec<(&Expr, &Expr)> {
     use BinaryOp::{Contains, ContainsAll, ContainsAny, Eq};
     let ExprKind::BinaryApp { op: Eq | Contains | ContainsAll | ContainsAny, arg1, arg2 } =
@@ -72,7 +73,8 @@ pub(super) fn variable(expression: &Expr) -> Option<Var> {
     if let ExprKind::Var(variable) = expression.expr_kind() { Some(*variable) } else { None }
 }
 
-/// Matches `variable.name`.
+/// If the Cedar expression is an attribute access such as `context.mfa`, returns the variable and
+/// the attribute name.
 pub(super) fn attribute(expression: &Expr) -> Option<(Var, &str)> {
     let ExprKind::GetAttr { expr, attr } = expression.expr_kind() else { return None };
     Some((variable(expr)?, attr))
@@ -94,7 +96,8 @@ pub(super) fn entity(expression: &Expr) -> Option<&EntityUID> {
     }
 }
 
-/// The first argument, if this is a call of the extension function or method.
+/// If the expression calls the Cedar extension function or method `function`, returns its first
+/// argument.
 pub(super) fn argument_of<'a>(function: &str, expression: &'a Expr) -> Option<&'a Expr> {
     let ExprKind::ExtensionFunctionApp { fn_name, args } = expression.expr_kind() else {
         return None;
