@@ -12,19 +12,16 @@ pub enum DestinationError {
     Url,
     #[error("must be `host:port`")]
     Address,
-    #[error("must begin with `https://`: plain HTTP is allowed for loopback only")]
+    #[error("must begin with `https://`: plain HTTP goes to loopback only")]
     InsecureHttp,
     #[error(
-        "names a host that the node's configuration does not list: add it to `hosts` in [audit] \
-         for a sink or witness, or in [access] for an issuer"
+        "names a host that `hosts` in the node's configuration does not list: that of [audit] for sinks and witnesses, that of [access] for issuers"
     )]
     HostNotAllowed,
-    #[error("must not lead to a link-local address, because cloud metadata services expose \
-         credentials there")]
+    #[error("leads to a link-local address, where clouds keep credentials")]
     LinkLocal,
     #[error(
-        "needs a trusted CA: give certificates in PEM as `ca` (`ca_pem` for an issuer), or \
-         install the system's CA certificates on the node"
+        "needs authorities to trust: certificates in PEM as `ca` (of an issuer: `ca_pem`), or a list of the node's system"
     )]
     NoTrustedCa,
     #[error(
@@ -43,9 +40,9 @@ pub enum SendError {
     DestinationError(#[from] DestinationError),
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("no response within {0:?}")]
+    #[error("no answer within {0:?}")]
     Timeout(Duration),
-    #[error("it responded with status {status}")]
+    #[error("it answers with status {status}")]
     Refused { status: u16, retry_after: Option<Duration> },
     /// The receiver objects to the records themselves, so sending them again is unlikely to help.
     #[error(
@@ -63,9 +60,9 @@ pub enum SendError {
     Proxy { address: String, cause: io::Error },
     #[error("the node's client certificate cannot be used: {0}")]
     ClientCertificate(String),
-    #[error("its response is longer than {0} bytes")]
+    #[error("its answer is longer than {0} bytes")]
     TooLong(usize),
-    #[error("its response is truncated")]
+    #[error("its answer breaks off")]
     BrokenOff,
     #[error(
         "it does not know this log: give it the origin and the log key that `audit status` shows"

@@ -38,7 +38,7 @@ impl Url {
         if let Some(bearer) = bearer {
             // A token that was read from a file may end with a line break.
             let mut value = HeaderValue::try_from(format!("Bearer {}", bearer.trim()))
-                .map_err(|_| io::Error::other("the bearer token must be one line of text"))?;
+                .map_err(|_| io::Error::other("the token for it is not one line of text"))?;
             value.set_sensitive(true);
             head = head.header(AUTHORIZATION, value);
         }
@@ -106,7 +106,7 @@ mod tests {
             assert!(request.contains(line), "{request}");
         }
         let error = url.get_json(Some("secret\r\nX: y")).await.unwrap_err();
-        assert_eq!(error.to_string(), "the bearer token must be one line of text");
+        assert_eq!(error.to_string(), "the token for it is not one line of text");
     }
 
     #[tokio::test]
