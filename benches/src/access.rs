@@ -23,14 +23,14 @@ pub async fn issuer(admin: &Client, name: &str) -> (Provider, Signer) {
     let provider = Provider::start().await;
     let key = Signer::es256(&provider.url);
     provider.publish(&[&key]);
-    admin.put_issuer(name, &provider.issuer()).await.expect("it is put");
+    admin.put_issuer(name, &provider.issuer()).await.expect("the issuer is registered");
     (provider, key)
 }
 
 /// Sends a POST request without an idempotency key, because each principal has a limited quota of
 /// them.
 pub async fn post(client: &Client, path: &str, body: &Value) -> Value {
-    let response = client.call(Request::usage(path).json(body).expect("it is JSON")).await;
+    let response = client.call(Request::usage(path).json(body).expect("the body serializes")).await;
     response.unwrap_or_else(|error| panic!("{path}: {error}")).value
 }
 

@@ -52,18 +52,19 @@ impl BaselineServer {
     /// Starts the baseline server by running the current executable with `argument`, which must
     /// make it call [`serve`].
     pub fn start(argument: &str) -> Self {
-        let program = std::env::current_exe().expect("a program has a path");
+        let program = std::env::current_exe().expect("the executable's path is known");
         let mut command = Command::new(program);
         command.arg(argument).stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.spawn().expect("this program starts");
-        let output = child.stdout.take().expect("it is piped");
+        let output = child.stdout.take().expect("stdout is piped");
         let mut line = String::new();
-        BufReader::new(output).read_line(&mut line).expect("it says where it listens");
+        BufReader::new(output).read_line(&mut line).expect("the server prints its address");
         let ServerInfo { address, ca } =
-            serde_json::from_str(&line).expect("it is what `serve` wrote");
+            serde_json::from_str(&line).expect("the server's output is valid JSON");
         Self { child, address, ca }
     }
 
+    /// Returns the process ID of the baseline server.
     pub fn process(&self) -> u32 {
         self.child.id()
     }
@@ -81,7 +82,7 @@ pub async fn serve() {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
     let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a free port");
-    let address = listener.local_addr().expect("it is bound");
+    let address = listener.local_addr().expect("the socket is bound");
     let hello = ServerInfo { address, ca: certificate.clone() };
     let hello = serde_json::to_string(&hello).expect("strings are JSON");
     writeln!(std::io::stdout(), "{hello}").expect("stdout is open");
@@ -94,10 +95,10 @@ pub async fn serve() {
         .with_state(Arc::new(key))
         .merge(signers());
     loop {
-        let (stream, _) = listener.accept().await.expect("there are descriptors");
+        let (stream, _) = listener.accept().await.expect("accept succeeds");
         let (acceptor, router) = (acceptor.clone(), router.clone());
         tokio::spawn(async move {
-            stream.set_nodelay(true).expect("it is TCP");
+            stream.set_nodelay(true).expect("TCP_NODELAY can be set");
             let Ok(stream) = acceptor.accept(stream).await else { return };
             let service = service_fn(move |request: Request<Incoming>| {
                 router.clone().call(request.map(Body::new))
@@ -111,14 +112,14 @@ pub async fn serve() {
 
 fn tls(certificate: &str, key: &str) -> Arc<ServerConfig> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).expect("just made")];
-    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect("just made");
+    let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).expect("the generated PEM is valid")];
+    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect("the generated PEM is valid");
     let config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])
-        .expect("the provider has it")
+        .expect("the provider supports TLS 1.3")
         .with_no_client_auth()
         .with_single_cert(chain, key)
-        .expect("they fit");
+        .expect("the key matches the certificate");
     Arc::new(config)
 }
 

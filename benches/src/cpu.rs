@@ -10,7 +10,7 @@ use std::fs;
 pub fn seconds(processes: &[u32]) -> f64 {
     let ticks: u32 = processes.iter().map(|process| ticks(*process)).sum();
     let ticks_per_second =
-        u32::try_from(rustix::param::clock_ticks_per_second()).expect("it is 100");
+        u32::try_from(rustix::param::clock_ticks_per_second()).expect("the tick rate fits in u32");
     f64::from(ticks) / f64::from(ticks_per_second)
 }
 

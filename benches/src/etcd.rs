@@ -38,6 +38,7 @@ struct EtcdNode {
 }
 
 impl EtcdCluster {
+    /// Starts three etcd processes and waits until they have a leader.
     pub async fn start() -> Self {
         let program = program();
         let folder = TempDir::with_prefix("strongroom-etcd-").expect("a temporary folder");
@@ -82,6 +83,7 @@ impl EtcdCluster {
         LoadTarget::new(addresses, processes, "", &self.ca).http2()
     }
 
+    /// Returns the address of each etcd node's metrics endpoint.
     pub fn metrics(&self) -> Vec<SocketAddr> {
         self.nodes.iter().map(|node| node.metrics).collect()
     }
@@ -209,7 +211,7 @@ fn version(program: &Path) -> String {
     let output = Command::new(program).arg("--version").output().expect("etcd can be started");
     let output = String::from_utf8_lossy(&output.stdout);
     let version = output.lines().find_map(|line| line.strip_prefix("etcd Version: "));
-    version.expect("etcd tells its version").to_owned()
+    version.expect("etcd prints its version").to_owned()
 }
 
 fn spawn(command: &mut Command, log: &Path) -> Child {

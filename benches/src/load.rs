@@ -85,6 +85,8 @@ pub struct RoundResult {
 }
 
 impl LoadTarget {
+    /// Creates an HTTP/1.1 target that sends the bearer `token` and trusts the PEM certificate
+    /// `ca`.
     pub fn new(addresses: Vec<SocketAddr>, processes: Vec<u32>, token: &str, ca: &str) -> Self {
         let mut roots = RootCertStore::empty();
         for certificate in CertificateDer::pem_slice_iter(ca.as_bytes()) {
@@ -93,7 +95,7 @@ impl LoadTarget {
         let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let config = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
-            .expect("the provider has it")
+            .expect("the provider supports TLS 1.3")
             .with_root_certificates(roots)
             .with_no_client_auth();
         let (protocol, tls) = (Protocol::Http1, Arc::new(config));
@@ -124,7 +126,7 @@ impl LoadTarget {
     /// Sends one unmeasured JSON request and parses the response.
     pub async fn post_json<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> T {
         let response = self.send(&Request::json(&self.token, path, body)).await;
-        serde_json::from_slice(&response).expect("the answer is of this type")
+        serde_json::from_slice(&response).expect("the response has the expected type")
     }
 
     /// Sends one unmeasured request and returns the response body.
@@ -197,7 +199,7 @@ impl LoadTarget {
 
 impl fmt::Debug for LoadTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Target").field("addresses", &self.addresses).finish_non_exhaustive()
+        f.debug_struct("LoadTarget").field("addresses", &self.addresses).finish_non_exhaustive()
     }
 }
 
@@ -207,6 +209,7 @@ impl Workload {
         Self::Same(Request::json(&target.token, path, body))
     }
 
+    /// Returns a workload that builds each request from a unique name.
     pub fn new(make: impl Fn(String) -> Request + Send + Sync + 'static) -> Self {
         Self::New(Arc::new(make))
     }
@@ -288,11 +291,11 @@ enum Connection {
 
 impl Connection {
     async fn open(target: &LoadTarget, address: SocketAddr) -> Self {
-        let stream = TcpStream::connect(address).await.expect("it listens");
-        stream.set_nodelay(true).expect("it is TCP");
-        let name = ServerName::try_from("127.0.0.1").expect("an address is a name");
+        let stream = TcpStream::connect(address).await.expect("the server accepts connections");
+        stream.set_nodelay(true).expect("TCP_NODELAY can be set");
+        let name = ServerName::try_from("127.0.0.1").expect("an IP address is a valid server name");
         let tls = TlsConnector::from(Arc::clone(&target.tls));
-        let stream = tls.connect(name, stream).await.expect("it is the one we trust");
+        let stream = tls.connect(name, stream).await.expect("the TLS handshake succeeds");
         match target.protocol {
             Protocol::Http1 => {
                 Self::Http1(Box::new(http1::Connection::new(stream, target.expects_401)))

@@ -104,17 +104,17 @@ impl BenchNode {
         let began = Instant::now();
         let replica = if dir.join("node.json").exists() {
             let opened = Replica::open(config, peers.clone(), addresses).await;
-            opened.expect("it is opened").0
+            opened.expect("opening succeeds").0
         } else {
-            Replica::create(config, peers.clone(), addresses).await.expect("it is created")
+            Replica::create(config, peers.clone(), addresses).await.expect("creation succeeds")
         };
         let took = began.elapsed();
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("an address").to_string();
-        let card = serde_json::to_vec(&(address, identity.spki())).expect("it is plain data");
+        let card = serde_json::to_vec(&(address, identity.spki())).expect("the value serializes");
         let aside = discovery.dir.join(format!("n{node}.aside"));
         fs::write(&aside, card).expect("write succeeds");
-        fs::rename(aside, discovery.discovery_file(node)).expect("it is published");
+        fs::rename(aside, discovery.discovery_file(node)).expect("rename succeeds");
         let stop = CancellationToken::new();
         let service = Arc::new(replica.handler());
         let serving = {
@@ -151,8 +151,8 @@ pub fn long_deadline() -> Instant {
 ///
 /// Panics if the system clock is out of range.
 pub fn now() -> Time {
-    let since = std::time::SystemTime::UNIX_EPOCH.elapsed().expect("it is later than 1970");
-    Time(u64::try_from(since.as_millis()).expect("it is not that late"))
+    let since = std::time::SystemTime::UNIX_EPOCH.elapsed().expect("the clock is after 1970");
+    Time(u64::try_from(since.as_millis()).expect("the time fits in u64"))
 }
 
 /// Derives an ID that looks random, like a real one, but is the same in every benchmark process.
@@ -197,10 +197,12 @@ fn name(key: u64) -> KeyName {
     KeyName::new(name).expect("the value is valid")
 }
 
+/// Builds the command that creates benchmark key number `key`. `number` must be unique per command.
 pub fn create_key(number: u64, key: u64) -> Command {
     client_command(number, Change::from(new_key(key, Namespace::default(), name(key))))
 }
 
+/// Builds the command that rotates benchmark key number `key`, whose current version is `from`.
 pub fn rotate_key(number: u64, key: u64, from: u32) -> Command {
     let target =
         KeyChangeTarget { namespace: Namespace::default(), name: name(key), revision: None };
@@ -298,7 +300,7 @@ fn label(text: &str) -> Label {
 /// Panics only if the hard-coded names are invalid.
 pub fn initialise() -> Command {
     let node = NodeId(1);
-    let ca = KeyName::new("ca").expect("it is a name");
+    let ca = KeyName::new("ca").expect("the key name is valid");
     let first = Initialise {
         cluster: CLUSTER,
         lineage: LINEAGE,

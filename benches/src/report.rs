@@ -62,6 +62,7 @@ impl Spread {
         Self::of(over.iter().zip(under).map(|(over, under)| of(over) / of(under)))
     }
 
+    /// Formats the values as `median (min to max)`, with `digits` decimal places.
     pub fn show(&self, digits: usize) -> String {
         let Self { median, min, max } = self;
         format!("{median:.digits$} ({min:.digits$} to {max:.digits$})")

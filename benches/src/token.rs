@@ -29,13 +29,13 @@ const IV_BYTES: usize = 12;
 ///
 /// Panics if the child fails.
 pub fn run_phase(home: &NodeFiles, phase: &str) -> String {
-    let mut command = Command::new(std::env::current_exe().expect("this program"));
+    let mut command = Command::new(std::env::current_exe().expect("the executable's path is known"));
     command.arg(phase).arg(&home.folder);
     if let Some(token) = &home.hsm {
         command.arg(&token.module).arg(&token.token_label);
         command.env("SOFTHSM2_CONF", &token.softhsm2_conf);
     }
-    let output = command.output().expect("it runs");
+    let output = command.output().expect("the child process starts");
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert!(
         output.status.success(),
@@ -90,7 +90,7 @@ impl BenchToken {
     ///
     /// Panics if the file is missing.
     pub fn load<T: DeserializeOwned>(&self, name: &str) -> T {
-        let text = fs::read(self.folder.join(name)).expect("it was left");
+        let text = fs::read(self.folder.join(name)).expect("an earlier phase saved the file");
         serde_json::from_slice(&text).expect("JSON")
     }
 
@@ -118,7 +118,7 @@ impl BenchToken {
         };
         let slot = Slot::open(config, PoolOptions { workers, ..PoolOptions::default() });
         let slot = slot.expect("the token opens");
-        slot.node_keys(NODE).await.expect("its keys");
+        slot.node_keys(NODE).await.expect("the HSM provides the node keys");
         slot
     }
 
@@ -151,10 +151,10 @@ impl BenchToken {
 ///
 /// Panics if the HSM fails.
 pub async fn put_kek(slot: &Slot, kek: KekId) -> Vec<u8> {
-    let own = slot.node_keys(NODE).await.expect("its keys").enrolment_spki;
+    let own = slot.node_keys(NODE).await.expect("the HSM provides the node keys").enrolment_spki;
     let made = slot.generate_kek(kek, vec![own]).await.expect("a KEK");
     let share = made.shares[0].clone();
-    slot.import_kek(kek, share, made.canary.clone()).await.expect("it is taken in");
+    slot.import_kek(kek, share, made.canary.clone()).await.expect("the KEK is imported");
     made.canary
 }
 
@@ -233,7 +233,7 @@ pub fn open(
     let mut iv = iv.to_vec();
     let parameters = GcmParams::new(&mut iv, aad, 128.into()).expect("parameters");
     let opened = session.decrypt(&Mechanism::AesGcm(parameters), kek, ciphertext);
-    let opened = opened.expect("it opens");
+    let opened = opened.expect("the key unwraps");
     assert_eq!(opened.len(), 32);
     opened
 }
@@ -248,5 +248,5 @@ pub fn seal(session: &Session, kek: ObjectHandle, number: u64, key: &[u8], aad: 
     let mut iv = [&[0; 4], &number.to_be_bytes()[..]].concat();
     let parameters = GcmParams::new(&mut iv, aad, 128.into()).expect("parameters");
     let sealed = session.encrypt(&Mechanism::AesGcm(parameters), kek, key);
-    sealed.expect("it is sealed")
+    sealed.expect("the key is wrapped")
 }

@@ -37,7 +37,7 @@ fn access_scale_reports_its_figures() {
 }
 
 fn assert_reports(measurement: &mut Command, figures: &[&str]) {
-    let output = measurement.output().expect("it starts");
+    let output = measurement.output().expect("startup succeeds");
     let text = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{text}\n{stderr}");

@@ -34,7 +34,8 @@ pub struct BackupSummary {
     pub records: u64,
     /// The total size of all record keys and values.
     pub bytes: u64,
-    /// 64 hexadecimal digits. Equals the `state_digest` of every replica at this index.
+    /// The digest of all records in the backup, as 64 hexadecimal digits. Every replica has the
+    /// same `state_digest` at this log index.
     pub digest: String,
 }
 
@@ -42,7 +43,7 @@ pub struct BackupSummary {
 pub fn inspect(source: impl Read) -> io::Result<BackupSummary> {
     let mut reader = BackupReader::new(source)?;
     while reader.next_chunk()?.is_some() {}
-    Ok(reader.summary().expect("it was read to its end"))
+    Ok(reader.summary().expect("the whole backup was read"))
 }
 
 /// Reads a backup's records, verifying as it goes.
@@ -56,6 +57,7 @@ pub struct BackupReader<R> {
 }
 
 impl<R: Read> BackupReader<R> {
+    /// Opens a decrypted backup and reads its header.
     pub fn new(source: R) -> io::Result<Self> {
         let snapshot = SnapshotReader::new(BufReader::with_capacity(BUFFER_BYTES, source));
         let snapshot = snapshot.map_err(explain_truncation)?;
@@ -71,10 +73,12 @@ impl<R: Read> BackupReader<R> {
         self.snapshot.origin().lineage
     }
 
+    /// Returns the index of the last Raft log entry included in the backup.
     pub fn index(&self) -> u64 {
         index_of(self.snapshot.meta().last_log_id.as_ref())
     }
 
+    /// Returns the term of the last Raft log entry included in the backup.
     pub fn term(&self) -> u64 {
         term_of(self.snapshot.meta().last_log_id.as_ref())
     }
@@ -106,7 +110,7 @@ impl<R: Read> BackupReader<R> {
 
 impl<R> std::fmt::Debug for BackupReader<R> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Reader").finish_non_exhaustive()
+        f.debug_struct("BackupReader").finish_non_exhaustive()
     }
 }
 

@@ -56,11 +56,13 @@ pub struct Config {
 }
 
 impl Config {
+    /// Returns the directory that holds this replica's audit log files.
     pub fn audit_dir(&self) -> PathBuf {
         let own = |disk: &PathBuf| disk.join(format!("{}-{}", self.cluster, self.node));
         self.audit_disk.as_ref().map_or_else(|| self.dir.join("audit"), own)
     }
 
+    /// Returns a configuration with the default timeouts and size limits.
     pub fn new(
         dir: impl Into<PathBuf>,
         node: NodeId,

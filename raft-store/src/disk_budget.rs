@@ -149,7 +149,7 @@ impl DiskBudget {
         let reserve = self.reserve;
         match state {
             _ if state == before => {}
-            StorageState::Ok => tracing::info!(free_bytes, "the disk has room again"),
+            StorageState::Ok => tracing::info!(free_bytes, "the disk has enough free space again"),
             StorageState::Low => {
                 tracing::warn!(free_bytes, reserve, "the disk is nearly full: changes are refused");
             }

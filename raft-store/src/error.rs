@@ -29,10 +29,10 @@ pub enum OpenError {
     NewerFile { file: PathBuf, found: u32, supported: u32 },
     /// The disk looks intact, but a vote or log entries that this node once stored are missing.
     #[error(
-        "this node has lost what it promised: a vote or an acknowledged log entry. {knows} \
-         knows: {what}. The log was restored from an older copy, or its end is corrupt, so this \
-         node must not take part in Raft. Either restore the undamaged disk, or remove this \
-         member and let it rejoin with an empty data directory under a new id"
+        "this node has lost a vote or an acknowledged log entry, according to {knows}: {what}. \
+         The log was restored from an older copy, or its end is corrupt, so this node must not \
+         take part in Raft. Either restore the undamaged disk, or remove this member and let it \
+         rejoin with an empty data directory under a new id"
     )]
     RolledBack { knows: String, what: String },
     /// The state machine's data is corrupt or missing, and this node cannot rebuild it.
@@ -158,7 +158,7 @@ pub enum SnapshotError {
     Timeout,
     #[error("cannot read the snapshot: {0}")]
     Unreadable(String),
-    #[error("the disk has no room for a snapshot")]
+    #[error("not enough disk space for a snapshot")]
     StorageFull,
     #[error("the replica has stopped")]
     Stopped,

@@ -16,7 +16,7 @@ impl FatalSignal {
             if first.is_some() {
                 return false;
             }
-            tracing::error!(%reason, "the replica can not go on");
+            tracing::error!(%reason, "the replica cannot continue");
             *first = Some(reason);
             true
         });

@@ -275,7 +275,7 @@ impl Replica {
     pub(crate) fn crash(self) {
         self.0.runtime.join();
         self.0.store.close();
-        self.0.log.clone().close().expect("it closes");
+        self.0.log.clone().close().expect("the log closes");
         self.0.shut_down();
     }
 

@@ -135,8 +135,8 @@ async fn principal(client: &Client, number: usize, signers: [&Signer; 2]) -> Vec
 /// Encrypts with key number `key` and returns the HTTP status.
 async fn encrypt(client: &Client, credential: &str, key: usize) -> u16 {
     let request = Request::usage(path(key, &format!("keys/{}/encrypt", key_name(key))));
-    let request = request.json(&json!({"plaintext": "aGk="})).expect("it is JSON");
-    let caller = client.with_token(credential).expect("it is a credential");
+    let request = request.json(&json!({"plaintext": "aGk="})).expect("the body serializes");
+    let caller = client.with_token(credential).expect("the credential is well formed");
     caller.send(request).await.expect("the node responds").status.as_u16()
 }
 

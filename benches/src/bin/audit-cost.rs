@@ -34,7 +34,7 @@ async fn main() -> ExitCode {
 
 async fn cost_of_records(audited: &DevCluster) -> [ThresholdResult; 4] {
     let program = std::env::var_os("STRONGROOM_UNAUDITED")
-        .expect("STRONGROOM_UNAUDITED must be set: run `cargo xtask prove audit-cost`");
+        .expect("STRONGROOM_UNAUDITED must be set: run `cargo xtask measure audit-cost`");
     let unaudited = start(program.into()).await;
     assert!(
         unaudited.client().audit().await.is_err(),
@@ -83,7 +83,7 @@ async fn cost_of_a_dead_webhook() -> ThresholdResult {
     refusing.bind(([127, 0, 0, 1], 0).into()).expect("a port");
     for address in [silent.local_addr(), refusing.local_addr()] {
         let options =
-            json!({"url": format!("http://{}", address.expect("it is bound")), "secret": "s"});
+            json!({"url": format!("http://{}", address.expect("the socket is bound")), "secret": "s"});
         let _: Value = target(&with)
             .post_json("/v1/audit/sinks", &json!({"kind": "webhook", "options": options}))
             .await;
@@ -94,7 +94,7 @@ async fn cost_of_a_dead_webhook() -> ThresholdResult {
         compare("dead webhooks", &[target(&with), target(&without)], Pacing::Closed, 64, rounds)
             .await;
     let sinks = with.client().sinks().await.expect("the node responds").sinks;
-    println!("FIGURE dead webhooks: leaves that wait = {}", sinks[0].lag);
+    println!("FIGURE dead webhooks: undelivered audit leaves = {}", sinks[0].lag);
     ("dead webhooks: less than 5 %", cost.by_rate.min(cost.by_cpu) > 0.95)
 }
 
@@ -107,14 +107,14 @@ async fn flood(cluster: &DevCluster) -> ThresholdResult {
     let query = [("principal", Some("stranger".into())), ("order", Some("oldest".into()))];
     let mut leaves =
         cluster.client().audit_entries(&query).await.expect("the node responds").entries;
-    println!("FIGURE strangers: requests/s for {seconds} s = {:.0}", rate(&round));
-    println!("FIGURE strangers: leaves of three nodes = {}", leaves.len());
+    println!("FIGURE unauthenticated flood: requests/s for {seconds} s = {:.0}", rate(&round));
+    println!("FIGURE unauthenticated flood: audit leaves on three nodes = {}", leaves.len());
     leaves.sort_by_key(|leaf| leaf.edge);
     let are_spaced = leaves
         .windows(2)
         .all(|two| two[0].edge != two[1].edge || two[0].at.0 + 10_000 <= two[1].at.0);
     (
-        "20,000 strangers a second: a leaf a node and 10 s",
+        "20,000 unauthenticated requests/s: at most one audit leaf per node every 10 s",
         are_spaced && leaves.len() >= 3 && rate(&round) > 19_800.0,
     )
 }

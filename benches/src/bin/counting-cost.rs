@@ -40,7 +40,7 @@ async fn main() -> ExitCode {
     let load =
         Workload::same(&nodes, "/v1/keys/k/encrypt", &json!({"plaintext": Bytes64(vec![7; 64])}));
     let (node, _) = BenchNode::start(&PeerDiscovery::at(dir.path()), 1, |_| {}).await;
-    node.replica.initialise().await.expect("it is initialised");
+    node.replica.initialise().await.expect("the cluster bootstraps");
     for command in [initialise()].into_iter().chain(begin_audit()).chain([create_key(1, KEY)]) {
         commit_command(&node, command).await;
     }

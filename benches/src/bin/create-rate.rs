@@ -24,10 +24,10 @@ use chaos_tests::dev_cluster::{ClusterOptions, DevCluster, Hsm};
 use wire::{Bytes64, Ciphertext, Decrypt, Encrypt, ListKeys, Plaintext, SecretBase64};
 
 const OURS: &str = "create, three nodes";
-const OURS_SPREAD: &str = "create, three nodes, any asked";
+const OURS_SPREAD: &str = "create, three nodes, via any node";
 const OURS_HTTP1: &str = "create, three nodes, over HTTP/1.1";
 const ETCD: &str = "etcd put, three nodes";
-const ETCD_SPREAD: &str = "etcd put, three nodes, any asked";
+const ETCD_SPREAD: &str = "etcd put, three nodes, via any node";
 
 /// How many of the created keys are checked afterwards by encrypting and decrypting.
 const SAMPLED_KEYS: usize = 100;
@@ -48,8 +48,8 @@ async fn main() {
     let hsm = Hsm::from_environment();
     let plan = ClusterOptions { nodes: 3, hsm, ..ClusterOptions::default() };
     let (ours, etcd) = (DevCluster::start(&plan).await, EtcdCluster::start().await);
-    let (leader, etcd_leader) = (ours.leader().await, etcd.leader().expect("the value is present"));
-    let device = |folder| fs::metadata(folder).expect("it is there").dev();
+    let (leader, etcd_leader) = (ours.leader().await, etcd.leader().expect("etcd has a leader"));
+    let device = |folder| fs::metadata(folder).expect("the path exists").dev();
     assert_eq!(
         device(ours.folder()),
         device(etcd.folder()),
@@ -105,10 +105,11 @@ async fn main() {
     check(&ours, leader, keys).await;
     assert_eq!(etcd.count().await, puts, "etcd's key count differs from the acknowledged puts");
 
-    println!("FIGURE slots = {}", ours.direct(leader).health().await.expect("it serves").hsm.kind);
+    println!("FIGURE slots = {}", ours.direct(leader).health().await.expect("the node responds").hsm.kind);
     println!("FIGURE etcd = {}, {bytes} bytes a put, TLS for clients and peers", etcd.version());
     println!(
-        "FIGURE clients = {connections}, each with a connection of its own, TLS 1.3, HTTP/2, to the leader where nothing else is said"
+        "FIGURE clients = {connections}, one TLS 1.3 connection each, HTTP/2 to the leader \
+         unless stated otherwise"
     );
     show(&seen, &subjects.map(|(subject, _)| subject));
     for (kind, count) in [("create", keys), ("etcd put", puts)] {
@@ -163,9 +164,9 @@ async fn check(cluster: &DevCluster, leader: usize, acknowledged: u64) {
             aad: aad(),
             ..Encrypt::default()
         };
-        let Ciphertext { ciphertext, .. } = client.encrypt(&key.name, &item).await.expect("a use");
+        let Ciphertext { ciphertext, .. } = client.encrypt(&key.name, &item).await.expect("encryption succeeds");
         let back = Decrypt { ciphertext, aad: aad(), ..Decrypt::default() };
-        let Plaintext { plaintext, .. } = client.decrypt(&key.name, &back).await.expect("a use");
+        let Plaintext { plaintext, .. } = client.decrypt(&key.name, &back).await.expect("decryption succeeds");
         plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; 64], "wrong plaintext"));
     }
 }

@@ -52,14 +52,14 @@ async fn main() {
         ("bare", LoadTarget::new(vec![bare.address], vec![bare.process()], "", &bare.ca)),
         ("one node", target(&one)),
         ("three nodes", three_any),
-        ("three nodes, leader asked", three_leader),
+        ("three nodes, via the leader", three_leader),
     ];
 
     let mut plan = Vec::new();
     for (name, target) in &subjects {
         // Create the key once per cluster. The leader-only target shares the three-node cluster,
         // and the baseline needs no key.
-        if !matches!(*name, "bare" | "three nodes, leader asked") {
+        if !matches!(*name, "bare" | "three nodes, via the leader") {
             let key = CreateKey { name: NAME.to_owned(), ..CreateKey::default() };
             let _: Key = target.post_json("/v1/keys", &key).await;
         }
@@ -114,7 +114,7 @@ fn show(rounds: &BTreeMap<String, Vec<RoundResult>>, subjects: &[&str]) {
     }
     for kind in ["encrypt", "decrypt"] {
         let under = &rounds[&format!("{kind}, bare")];
-        for subject in ["one node", "three nodes", "three nodes, leader asked"] {
+        for subject in ["one node", "three nodes", "three nodes, via the leader"] {
             let over = &rounds[&format!("{kind}, {subject}")];
             let ratio = Spread::from_ratios(over, under, rate).show(3);
             println!("FIGURE {kind}, {subject}: requests/s, ratio to bare = {ratio}");

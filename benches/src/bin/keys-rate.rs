@@ -69,7 +69,7 @@ async fn main() -> ExitCode {
         [("batches", &node, batch), ("single calls", &node, load(&item))],
     )
     .await;
-    let items = f64::from(u16::try_from(BATCH_MAX).expect("a thousand"));
+    let items = f64::from(u16::try_from(BATCH_MAX).expect("the batch size fits in u16"));
     let ratio =
         Spread::of(batches.iter().zip(&singles).map(|(many, one)| items * rate(many) / rate(one)));
     println!(

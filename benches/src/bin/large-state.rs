@@ -82,7 +82,7 @@ struct PhaseProcess(std::process::Child);
 
 impl PhaseProcess {
     fn start(phase: &str, dir: &Path) -> Self {
-        let program = std::env::current_exe().expect("this program");
+        let program = std::env::current_exe().expect("the executable's path is known");
         let mut command = Command::new(program);
         command.args([PHASE, phase]).arg(dir).stdout(Stdio::piped());
         Self(command.spawn().expect("this program runs"))
@@ -90,7 +90,7 @@ impl PhaseProcess {
 
     fn figures(mut self) -> Figures {
         let mut figures = Figures::new();
-        let stdout = self.0.stdout.take().expect("it is piped");
+        let stdout = self.0.stdout.take().expect("stdout is piped");
         for line in BufReader::new(stdout).lines().map_while(Result::ok) {
             println!("{line}");
             let figure = line.strip_prefix("FIGURE ").and_then(|rest| rest.split_once(" = "));
@@ -98,7 +98,7 @@ impl PhaseProcess {
                 figures.insert(name.to_owned(), value.parse().expect("a figure is a number"));
             }
         }
-        assert!(self.0.wait().expect("it ends").success(), "a phase failed");
+        assert!(self.0.wait().expect("the child process exits").success(), "a phase failed");
         figures
     }
 }
@@ -199,7 +199,7 @@ async fn commit_concurrently(
         let (node, command) = (Arc::clone(node), Arc::clone(&command));
         let finished = Arc::clone(&finished);
         writers.spawn(async move {
-            for number in (writer..count).step_by(usize::try_from(WRITERS).expect("few")) {
+            for number in (writer..count).step_by(usize::try_from(WRITERS).expect("the count fits in usize")) {
                 commit_command(&node, command(number)).await;
                 let finished = finished.fetch_add(1, Ordering::Relaxed) + 1;
                 if finished.is_multiple_of((count / 10).max(1)) {
@@ -217,14 +217,14 @@ async fn commit_concurrently(
         });
     }
     while let Some(ended) = writers.join_next().await {
-        ended.expect("a writer ends in order");
+        ended.expect("the writer task succeeds");
     }
     began.elapsed()
 }
 
 async fn fill(discovery: &PeerDiscovery, sizes: &Sizes) {
     let (node, _) = BenchNode::start(discovery, 1, adjust(sizes)).await;
-    node.replica.initialise().await.expect("it is initialised");
+    node.replica.initialise().await.expect("the cluster bootstraps");
     for command in [initialise()].into_iter().chain(begin_audit()) {
         commit_command(&node, command).await;
     }
@@ -286,8 +286,8 @@ async fn pairs(discovery: &PeerDiscovery, sizes: &Sizes) {
         }
         println!(
             "pair {pair}: p99 {} us without, {} us with a snapshot of {:.1} s",
-            p99[0].last().expect("it was pushed"),
-            p99[1].last().expect("it was pushed"),
+            p99[0].last().expect("a latency was just recorded"),
+            p99[1].last().expect("a latency was just recorded"),
             took.as_secs_f64()
         );
         sleep(Duration::from_secs(1)).await;
@@ -335,19 +335,19 @@ async fn load(
                 });
             }
             Some(ended) = creates.join_next(), if !creates.is_empty() => {
-                record(&mut latency, ended.expect("it is created"));
+                record(&mut latency, ended.expect("the key creation task succeeds"));
             }
         }
     }
     while let Some(ended) = creates.join_next().await {
-        record(&mut latency, ended.expect("it is created"));
+        record(&mut latency, ended.expect("the key creation task succeeds"));
     }
     latency
 }
 
 fn record(latency: &mut Histogram<u64>, took: Duration) {
-    let us = u64::try_from(took.as_micros()).expect("it did not take that long");
-    latency.record(us).expect("it grows by itself");
+    let us = u64::try_from(took.as_micros()).expect("the latency fits in u64");
+    latency.record(us).expect("the histogram resizes automatically");
 }
 
 async fn lead(discovery: &PeerDiscovery, sizes: &Sizes) {
@@ -356,20 +356,20 @@ async fn lead(discovery: &PeerDiscovery, sizes: &Sizes) {
     let index = node.replica.status().applied_index;
     let began = Instant::now();
     let learner = NodeId(2);
-    node.replica.add_learner(learner, long_deadline()).await.expect("it is added");
+    node.replica.add_learner(learner, long_deadline()).await.expect("the learner is added");
     await_match(&node, learner, index).await;
     figure("snapshot_install_seconds", began.elapsed().as_secs_f64());
     commit_command(&node, tick(next(&numbers))).await;
     let last = node.replica.status().applied_index;
     await_match(&node, learner, last).await;
-    let digest = serde_json::to_string(&node.replica.status().state_digest).expect("plain data");
+    let digest = serde_json::to_string(&node.replica.status().state_digest).expect("the digest serializes");
     std::fs::write(node.dir.with_file_name("digest"), digest).expect("write succeeds");
     sleep(Duration::from_secs(1)).await;
-    node.replica.remove(learner, long_deadline()).await.expect("it is removed");
+    node.replica.remove(learner, long_deadline()).await.expect("the member is removed");
     close(node).await;
 }
 
-/// Waits until the leader knows that a member has everything up to `index`.
+/// Waits until the leader reports that `member` has replicated the Raft log up to `index`.
 async fn await_match(leader: &BenchNode, member: NodeId, index: u64) {
     let deadline = long_deadline();
     let matched = || leader.replica.status().replication.and_then(|all| all.get(&member).copied());
@@ -384,7 +384,7 @@ async fn learn(discovery: &PeerDiscovery, dir: &Path, sizes: &Sizes) {
     discovery.await_node(1).await;
     let deadline = long_deadline();
     loop {
-        let ours = serde_json::to_string(&node.replica.status().state_digest).expect("plain data");
+        let ours = serde_json::to_string(&node.replica.status().state_digest).expect("the digest serializes");
         if std::fs::read_to_string(dir.join("digest")).is_ok_and(|digest| digest == ours) {
             break;
         }
@@ -401,9 +401,9 @@ async fn rotate(discovery: &PeerDiscovery, sizes: &Sizes) {
     // Stride through the keys, so that no key is rotated by two writers at once. One of them would
     // be rejected.
     let stride = (7919..8000).find(|stride| !keys.is_multiple_of(*stride));
-    let stride = stride.expect("there are many numbers");
+    let stride = stride.expect("some stride does not divide the key count");
     let took = commit_concurrently(&node, "rotate", sizes.rotations, move |number| {
-        let from = u32::try_from(number / keys + 1).expect("few rounds");
+        let from = u32::try_from(number / keys + 1).expect("the version fits in u32");
         rotate_key(next(&numbers), number.wrapping_mul(stride) % keys, from)
     })
     .await;
@@ -440,7 +440,7 @@ fn disk_to_live(node: &BenchNode) -> f64 {
     to_f64(on_disk(&node.dir)) / to_f64(node.replica.status().state_bytes)
 }
 
-#[expect(clippy::cast_precision_loss, reason = "what is counted here is far below 2^52")]
+#[expect(clippy::cast_precision_loss, reason = "these counts are far below 2^52")]
 fn to_f64(count: u64) -> f64 {
     count as f64
 }

@@ -85,7 +85,7 @@ async fn create(cluster: &DevCluster, keys: usize) {
                     return;
                 }
                 let body = CreateKey { name: format!("k{number}"), ..CreateKey::default() };
-                client.create_key(&body).await.expect("it is created");
+                client.create_key(&body).await.expect("creation succeeds");
             }
         });
     }
@@ -140,7 +140,7 @@ async fn prepare(token: &BenchToken) {
         put_kek(&slot, kek).await;
     }
     let (key, aad) = (SecretBytes::from_zeroizing(vec![9; 32].into()), vec![7; 120]);
-    let sealed = slot.wrap(OLD, key, aad.clone()).await.expect("it is wrapped");
+    let sealed = slot.wrap(OLD, key, aad.clone()).await.expect("the key is wrapped");
     slot.close().await;
     token.save("blob", &WrappedBlob { sealed: sealed.to_bytes(), aad });
 }

@@ -27,12 +27,12 @@ const CALLERS: usize = 64;
 #[tokio::main]
 async fn main() {
     let keys = env_or("UNWRAP_KEYS", 2_000);
-    let workers = usize::try_from(env_or("UNWRAP_WORKERS", 4)).expect("few");
+    let workers = usize::try_from(env_or("UNWRAP_WORKERS", 4)).expect("the count fits in usize");
     if let Some((phase, token)) = BenchToken::from_args() {
         match phase.as_str() {
             "prepare" => prepare(&token, keys).await,
             "raw" => measure_raw(&token, workers),
-            "custody" => measure_unwrap(&token, workers).await,
+            "key-service" => measure_unwrap(&token, workers).await,
             other => panic!("unknown phase {other}"),
         }
         return;
@@ -43,7 +43,7 @@ async fn main() {
     let (mut raws, mut ours, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
     for round in 1..=env_or("UNWRAP_ROUNDS", 1) {
         let raw = run_rate_phase(&home, "raw");
-        let service_rate = run_rate_phase(&home, "custody");
+        let service_rate = run_rate_phase(&home, "key-service");
         println!("round {round}: raw {raw:.0}/s, key service {service_rate:.0}/s");
         raws.push(raw);
         ours.push(service_rate);
@@ -53,7 +53,7 @@ async fn main() {
     println!("FIGURE keys = {keys}");
     println!("FIGURE workers = {workers}");
     println!("FIGURE C_Decrypt, raw = {:.0}/s", Spread::of(raws.into_iter()).median);
-    println!("FIGURE cold unwraps at custody = {:.0}/s", Spread::of(ours.into_iter()).median);
+    println!("FIGURE cold unwraps in the key service = {:.0}/s", Spread::of(ours.into_iter()).median);
     let Spread { median, min, max, .. } = ratio;
     println!("FIGURE of raw = {median:.2} ({min:.2} to {max:.2})");
 }
@@ -85,11 +85,11 @@ async fn prepare(token: &BenchToken, keys: u64) {
         made_at: Time(0),
     };
     let (mut kept, mut blobs) = (Vec::new(), Vec::new());
-    for key in 0..usize::try_from(keys).expect("few") {
+    for key in 0..usize::try_from(keys).expect("the count fits in usize") {
         let secret = SecretBytes::random(32).expect("randomness");
         let one = wrapping::wrap(&slot, &epoch, &bound(key), secret).await.expect("wrapped");
         let place = bound(key).aad_fields(32);
-        let parsed = wrapped::parse(&one.blob, &place).expect("as it was made");
+        let parsed = wrapped::parse(&one.blob, &place).expect("the wrapped key parses");
         let aad = wrapped::aad(parsed.suite, parsed.kek, &place);
         blobs.push(WrappedBlob { sealed: parsed.sealed.to_bytes(), aad });
         kept.push(one.blob);
@@ -121,7 +121,7 @@ async fn measure_unwrap(token: &BenchToken, workers: usize) {
             loop {
                 let key = next.fetch_add(1, Ordering::Relaxed);
                 let Some(one) = wrapped.get(key) else { return };
-                let opened = wrapping::unwrap(&slot, &bound(key), one).await.expect("it opens");
+                let opened = wrapping::unwrap(&slot, &bound(key), one).await.expect("the key unwraps");
                 assert_eq!(opened.len(), 32);
             }
         });

@@ -14,7 +14,7 @@ pub(super) struct Connection(SendRequest<Full<Bytes>>);
 impl Connection {
     pub(super) async fn new(stream: TlsStream<TcpStream>) -> Self {
         let (sender, connection) =
-            handshake(TokioExecutor::new(), TokioIo::new(stream)).await.expect("it speaks HTTP/2");
+            handshake(TokioExecutor::new(), TokioIo::new(stream)).await.expect("the HTTP/2 handshake succeeds");
         // The connection task ends when `sender` is dropped. Its errors surface on the next
         // request.
         tokio::spawn(connection);
@@ -27,7 +27,7 @@ impl Connection {
         for (name, value) in headers {
             builder = builder.header(*name, value);
         }
-        let request = builder.body(Full::new(body.clone())).expect("the parts are good");
+        let request = builder.body(Full::new(body.clone())).expect("the request is valid");
         let response = self.0.send_request(request).await.expect("the connection is kept alive");
         let (head, body) = response.into_parts();
         let body = body.collect().await.expect("the connection is kept alive");

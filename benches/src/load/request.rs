@@ -5,6 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::Serialize;
 
+/// A POST request, independent of the HTTP version.
 #[derive(Clone)]
 pub struct Request {
     pub path: String,
@@ -13,6 +14,7 @@ pub struct Request {
 }
 
 impl Request {
+    /// Builds a JSON request. If `token` is empty, no `authorization` header is sent.
     pub fn json(token: &str, path: &str, body: &impl Serialize) -> Self {
         let mut headers = vec![("content-type", "application/json".to_owned())];
         if !token.is_empty() {

@@ -87,7 +87,7 @@ impl Drop for TemporaryFile {
 
 impl std::fmt::Debug for RaftHandler {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Handler")
+        f.write_str("RaftHandler")
     }
 }
 
@@ -166,8 +166,8 @@ impl RaftHandler {
             RaftMessage::LeaderConfirmation => Ok(encode(&self.confirm_leadership().await?).into()),
             RaftMessage::Storage => Ok(encode(&self.budget.storage()).into()),
             RaftMessage::Promised => {
-                // The sender can be trusted again: it checks its disk against this response, and
-                // fences itself if it has lost a vote or an entry.
+                // Unblock the peer. It will compare its disk with the votes and acknowledgements in
+                // this response, and stop voting if it has lost any.
                 self.promises.unblock(from);
                 Ok(encode(&self.promises.get(from)).into())
             }
@@ -192,7 +192,7 @@ impl RaftHandler {
         if let Some(raft) = self.raft.get() {
             let applied = index_of(raft.metrics().borrow_watched().last_applied.as_ref());
             if applied > reach {
-                // The trigger fails only during shutdown, so the error is ignored.
+                // Ignore the error: triggering a snapshot fails only while Raft is shutting down.
                 let _ = raft.trigger().snapshot().await;
             }
         }
@@ -228,8 +228,8 @@ impl RaftHandler {
             || self.successor.matches(candidate).await
     }
 
-    /// Runs a Raft call but withholds its response if this node is fenced. A fenced node stores the
-    /// leader's entries without acknowledging them.
+    /// Runs a Raft call but withholds its response if this node is fenced because it may have lost
+    /// data. A fenced node stores the leader's entries without acknowledging them.
     async fn withhold_if_fenced<T>(
         &self,
         call: impl Future<Output = T>,
@@ -299,8 +299,9 @@ impl RaftHandler {
         let header: SnapshotHeader = decode(&header).map_err(|error| invalid(&error))?;
         self.check_sender(from, &header.vote)?;
         self.validate(from, |own| check_snapshot(&header.vote, &header.meta, own))?;
-        // A fenced node rejects pushed snapshots: it may not acknowledge them, so the leader would
-        // resend forever. It pulls one instead.
+        // A fenced node (one that may have lost data) rejects pushed snapshots. It cannot
+        // acknowledge them, so the leader would resend forever. It downloads a snapshot itself
+        // instead.
         self.check_not_fenced()?;
         let mut newest = self.uploads.newest.subscribe();
         let mut upload_id = 0;
@@ -309,7 +310,8 @@ impl RaftHandler {
             upload_id = *number;
         });
         let superseded = async {
-            // The channel cannot close: its sender is in this handler.
+            // Waiting for a newer upload cannot fail, because this handler owns the watch channel's
+            // sender.
             let _ = newest.wait_for(|number| *number != upload_id).await;
         };
         let receiving = async {

@@ -79,7 +79,7 @@ impl Housekeeping {
             if self.log_size.applied() > idle_since.1 + IDLE_GROWTH_BYTES {
                 idle_since = (Instant::now(), self.log_size.applied());
             }
-            // This fails only if Raft has stopped, which the next iteration detects.
+            // Log compaction fails only if Raft has stopped, which the next iteration detects.
             let _ =
                 self.compact_log(&metrics, idle_since.0.elapsed() > IDLE_PERIOD, &mut purge).await;
         }
@@ -93,7 +93,8 @@ impl Housekeeping {
         }
         while polls.try_join_next().is_some() {}
         if !polls.is_empty() {
-            // The previous poll is still waiting for a voter. Try again on the next tick.
+            // The previous disk status poll is still waiting for a voter. Try again on the next
+            // tick.
             return;
         }
         let membership = metrics.membership_config.membership();

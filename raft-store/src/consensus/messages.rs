@@ -20,8 +20,8 @@ pub(crate) enum RaftMessage {
     TransferLeader(TransferLeaderRequest<TypeConfig>),
     /// Requests the receiver's disk status.
     Storage,
-    /// Asks which votes and acknowledgements the receiver has seen from the sender. The response is
-    /// a [`Promised`].
+    /// Asks which votes and log acknowledgements the receiver has seen from the sender. The
+    /// response is a [`PeerPromises`].
     Promised,
     /// Reports the votes and acknowledgements that the sender has seen from the receiver. The
     /// response says whether the receiver still has them on disk; if not, it fences itself.

@@ -105,7 +105,8 @@ impl RaftClient {
         message: &RaftMessage,
         within: Duration,
     ) -> CallResult<T> {
-        // A fenced node sends no Raft RPCs, except to transfer its leadership away.
+        // A node that is fenced because it may have lost data sends no Raft RPCs, except to
+        // transfer its leadership away.
         if !matches!(message, RaftMessage::TransferLeader(_)) {
             self.check_not_fenced()?;
         }
@@ -157,8 +158,8 @@ impl RaftClient {
         RPCError::Unreachable(Unreachable::new(&AnyError::error(what)))
     }
 
-    /// Fails if this node is fenced. It must then act neither as candidate nor as leader, because
-    /// both count themselves towards a quorum.
+    /// Fails if this node is fenced because it may have lost votes or log entries. It must then act
+    /// neither as candidate nor as leader, because both count themselves towards a quorum.
     fn check_not_fenced(&self) -> CallResult<()> {
         if self.network.fence_state.is_fenced() {
             return Err(Unreachable::new(&AnyError::error("this node is fenced")).into());

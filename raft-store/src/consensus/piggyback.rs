@@ -32,7 +32,8 @@ const COMMIT_UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) fn coalesce_commits(
     requests: impl Stream<Item = Request> + Unpin,
 ) -> impl Stream<Item = Request> {
-    // Under load, the stream's state holds the commit index being sent and when it last advanced.
+    // Under load, `last_sent` holds the commit index that is being sent to the follower, and the
+    // time at which it last advanced.
     stream::unfold((requests.fuse(), None), |(mut requests, last_sent)| async move {
         let mut request = requests.next().await?;
         if last_sent.is_some()

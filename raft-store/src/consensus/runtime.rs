@@ -47,10 +47,11 @@ impl RaftRuntime {
         }
     }
 
-    /// Shuts the runtime down, waiting up to `SHUTDOWN_TIMEOUT` for running tasks such as a snapshot build.
+    /// Shuts the runtime down, waiting up to `SHUTDOWN_TIMEOUT` for running tasks such as a
+    /// snapshot build.
     pub(crate) fn join(&self) {
         if let Some(runtime) = self.take() {
-            #[expect(clippy::disallowed_methods, reason = "it is joined on the spot")]
+            #[expect(clippy::disallowed_methods, reason = "the thread is joined immediately")]
             let ended =
                 std::thread::spawn(move || runtime.shutdown_timeout(SHUTDOWN_TIMEOUT)).join();
             ended.expect("shutting a runtime down does not panic");

@@ -39,10 +39,10 @@ impl fmt::Display for FenceReason {
         let Self { by, what, .. } = self;
         write!(
             f,
-            "node {by} says that this node has lost what it promised ({what}). Either node may \
-             be wrong, so do not delete any data. This node is fenced: it neither votes nor \
-             acknowledges log entries until all other voters respond and have a leader without \
-             it. If that is not possible, see `strongroom end-doubt --help`"
+            "node {by} reports that this node has lost a vote or an acknowledged log entry \
+             ({what}). Either node may be wrong, so do not delete any data. This node is fenced: \
+             it neither votes nor acknowledges log entries until all other voters respond and \
+             have a leader without it. If that is not possible, see `strongroom end-doubt --help`"
         )
     }
 }
@@ -51,12 +51,14 @@ impl fmt::Display for FenceReason {
 /// seen from it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum PromiseCheck {
-    /// Nothing that the peer reported is missing here, or an operator has overruled that peer.
+    /// This node still has every vote and log entry that the peer reported, or an operator has
+    /// overruled that peer.
     Kept,
     Fenced,
 }
 
-/// Tracks whether this node is fenced. The fence is persisted so that a restart does not lift it.
+/// Tracks whether this node is fenced, that is, barred from voting and acknowledging entries. The
+/// fence is persisted so that a restart does not lift it.
 #[derive(Debug)]
 pub(crate) struct FenceState {
     reason: watch::Sender<Option<FenceReason>>,
@@ -124,7 +126,7 @@ impl FenceState {
         match self.current() {
             Some(first) if first.by != by => {
                 let knows =
-                    format!("Node {} says so, and node {}", first.by.min(by), first.by.max(by));
+                    format!("nodes {} and {}", first.by.min(by), first.by.max(by));
                 return Err(OpenError::RolledBack { knows, what });
             }
             Some(first) if first.term >= term => {}
@@ -154,8 +156,7 @@ impl FenceState {
             // simply lifted again.
             remove_if_exists(&*self.files, &self.path)?;
             self.reason.send_replace(None);
-            tracing::warn!(by = %doubt.by, "the doubt is over: this node is no longer fenced, and votes and acknowledges \
-                 again");
+            tracing::warn!(by = %doubt.by, "this node is no longer fenced: it votes and acknowledges log entries again");
         }
         Ok(())
     }

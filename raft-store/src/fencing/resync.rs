@@ -46,7 +46,7 @@ pub(crate) struct ResyncTask {
 /// Why an attempt to lift this node's fence failed.
 #[derive(Debug, Error)]
 enum ResyncError {
-    #[error("node {0} does not answer")]
+    #[error("node {0} does not respond")]
     NoResponse(NodeId),
     #[error("no other node is a leader with a quorum")]
     NoLeader,

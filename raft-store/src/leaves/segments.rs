@@ -124,8 +124,8 @@ impl SegmentFiles {
             frames.add(frame);
         }
         frames.retain_chained(trusted);
-        // Truncate only if no leaves are missing. Otherwise the rest of the file may hold their
-        // last remains.
+        // Truncate the file only if no audit leaves are missing. Otherwise its tail may hold the
+        // only remaining data of those leaves.
         if surplus == ExtraLeaves::Truncate && frames.holes(segment..size).is_empty() {
             file.shrink_to(used)?;
         }

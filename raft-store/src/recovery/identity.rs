@@ -32,7 +32,7 @@ impl ReplicaIdentity {
 
     pub(crate) fn write(&self, config: &Config) -> Result<(), OpenError> {
         let path = config.dir.join("node.json");
-        let text = serde_json::to_vec_pretty(self).expect("it is plain data");
+        let text = serde_json::to_vec_pretty(self).expect("the value serializes");
         write_durably(&*config.files, &path, &text).map_err(OpenError::io(path))
     }
 

@@ -224,8 +224,8 @@ impl SnapshotDirectory {
         QuarantineOutcome::Moved
     }
 
-    /// Adds a verified snapshot: moves the file if it is in this directory already, otherwise
-    /// copies and verifies it. Then removes the oldest one.
+    /// Adds a verified snapshot, then deletes outdated ones. A file already in this directory is
+    /// renamed; any other is copied here and verified again.
     pub(crate) fn add(&self, file: &SnapshotFile) -> io::Result<SnapshotFile> {
         let mut file = file.clone();
         if file.path.parent() != Some(&self.dir) {
@@ -276,7 +276,8 @@ impl SnapshotDirectory {
         }
     }
 
-    /// Deletes a snapshot that is already off the list, so that it can gain no new readers.
+    /// Deletes a snapshot file. The caller must already have removed it from the list of retained
+    /// snapshots, so that no new reader can open it.
     fn remove(&self, file: &SnapshotFile) -> io::Result<()> {
         if Arc::strong_count(&file.contents) > 1 {
             // The snapshot is still being read. Unlink it without truncating, so that open handles

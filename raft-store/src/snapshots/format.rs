@@ -219,7 +219,8 @@ impl<R: Read> SnapshotReader<R> {
         self.footer.as_ref()
     }
 
-    /// The next chunk, still encoded, and its offset; [`records`] decodes it.
+    /// Reads the next chunk of the snapshot without decoding it, and returns its file offset and
+    /// bytes.
     fn next_body(&mut self) -> io::Result<Option<(u64, Vec<u8>)>> {
         if self.footer.is_some() {
             return Ok(None);
@@ -268,7 +269,7 @@ fn check_key_order(last: &mut Vec<u8>, name: &[u8]) -> io::Result<()> {
 fn block(source: &mut impl Read, hash: &mut Sha256) -> io::Result<(u8, Vec<u8>)> {
     let mut head_read = [0; HEAD_BYTES];
     source.read_exact(&mut head_read)?;
-    let length = u32::from_le_bytes(head_read[1..5].try_into().expect("four of nine"));
+    let length = u32::from_le_bytes(head_read[1..5].try_into().expect("the slice has four bytes"));
     if length > BLOCK_BYTES_MAX {
         return Err(corruption_error("a block is too long"));
     }
@@ -374,7 +375,7 @@ pub(crate) fn verify_header_and_footer(
     Ok(())
 }
 
-/// Decodes the records of a chunk in place, without copying them. Same format as `codec`.
+/// Iterates over the keys and values in a postcard-encoded chunk without copying them.
 pub(crate) fn records(body: &[u8]) -> RecordIter<'_> {
     let mut rest = body;
     let left = match take(&mut rest, 1) {

@@ -37,7 +37,7 @@ impl BloomFilter {
         let (start, step) = (hash & u64::from(u32::MAX), hash >> 32 | 1);
         (0..HASHES_PER_KEY).map(move |round| {
             let bit = start.wrapping_add(round.wrapping_mul(step)) % bits;
-            usize::try_from(bit).expect("there are as many bits in memory")
+            usize::try_from(bit).expect("the bit index fits in usize")
         })
     }
 }

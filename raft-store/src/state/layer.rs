@@ -297,6 +297,6 @@ impl LayerData {
 }
 
 fn bit_position(ordinal: u64) -> (usize, u64) {
-    let word = usize::try_from(ordinal / 64).expect("it was made to fit in memory");
+    let word = usize::try_from(ordinal / 64).expect("the bitmap index fits in usize");
     (word, 1 << (ordinal % 64))
 }

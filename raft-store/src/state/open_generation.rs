@@ -61,8 +61,8 @@ pub(super) struct PendingRun {
 #[derive(Debug, Default)]
 pub(super) struct StagedWrite {
     locations: Vec<Option<RecordLocation>>,
-    /// The sled directory number and move counter at lookup time. If either has changed, the record
-    /// locations are stale.
+    /// The storage layout when the records were looked up: the sled directory number and a counter
+    /// that each flush increments. If either changes, the record locations are stale.
     seen: (u64, u64),
     /// The old value of each record, in the same order as the changes.
     pub(super) before: Vec<Option<Vec<u8>>>,
@@ -374,7 +374,7 @@ impl OpenGeneration {
         let last = self.scan(&[], &[], usize::MAX).expect("read succeeds").pop();
         let (name, _) = last.expect("there are records");
         let (key, state_meta) = (DigestKey::new(&[0; 16]), self.meta.clone());
-        self.put(&key, [(name, Some(b"spoiled".to_vec()))].into()).expect("it is made");
+        self.put(&key, [(name, Some(b"spoiled".to_vec()))].into()).expect("write succeeds");
         self.meta = state_meta;
     }
 }

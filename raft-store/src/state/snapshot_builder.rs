@@ -51,7 +51,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
                 return Ok(empty_snapshot());
             }
             Err(error) => {
-                self.store.fatal().raise(format!("a snapshot can not be built: {error}"));
+                self.store.fatal().raise(format!("cannot build a snapshot: {error}"));
                 return Err(error);
             }
         };

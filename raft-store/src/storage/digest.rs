@@ -42,7 +42,7 @@ impl DigestKey {
 
 impl std::fmt::Debug for DigestKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SetKey")
+        f.write_str("DigestKey")
     }
 }
 

@@ -9,7 +9,7 @@ use crate::Replica;
 use crate::backup::{self, BackupReader, BackupSummary};
 
 async fn export_backup(replica: &Replica) -> (Vec<u8>, BackupSummary) {
-    let export = replica.export(test_deadline()).await.expect("it is exported");
+    let export = replica.export(test_deadline()).await.expect("the export succeeds");
     let (index, bytes) = (export.index(), export.bytes());
     let mut file = Vec::new();
     let summary = export.copy_to(&mut file).expect("the data is intact");
@@ -38,13 +38,13 @@ async fn backup_is_a_point_in_time_copy() {
         }
     });
     let (file, summary) = export_backup(&replica).await;
-    writing.await.expect("it wrote");
+    writing.await.expect("the writer task succeeds");
     assert_eq!((summary.cluster, summary.lineage), (CLUSTER, LINEAGE));
     assert!(summary.index >= before.applied_index);
 
-    let mut reader = BackupReader::new(file.as_slice()).expect("it begins well");
+    let mut reader = BackupReader::new(file.as_slice()).expect("the backup header is valid");
     assert_eq!((reader.index(), reader.term()), (summary.index, summary.term));
-    assert_eq!(reader.summary(), None, "nothing is known before its end");
+    assert_eq!(reader.summary(), None, "the summary needs the whole backup");
     let mut records = 0;
     while let Some(chunk) = reader.next_chunk().expect("the data is intact") {
         records += chunk.len() as u64;
@@ -56,7 +56,7 @@ async fn backup_is_a_point_in_time_copy() {
     let (restored, keys) = backup::test_restore(file.as_slice(), temporary.path(), |view| {
         (1..=600).filter(|number| has_key(view, *number)).count()
     })
-    .expect("it can be restored");
+    .expect("the backup restores");
     assert_eq!(restored, summary);
     assert!((400..=600).contains(&keys), "{keys}");
 
@@ -85,7 +85,7 @@ async fn corrupt_backup_is_rejected() {
         assert!(backup::inspect(bad.as_slice()).is_err(), "byte {at} was flipped");
     }
     for length in 0..file.len() {
-        let error = backup::inspect(&file[..length]).expect_err("it was cut");
+        let error = backup::inspect(&file[..length]).expect_err("the backup is truncated");
         assert_eq!(error.kind(), io::ErrorKind::InvalidData, "at {length}: {error}");
     }
     let longer = file.as_slice().chain(&b"\0"[..]);
@@ -100,7 +100,7 @@ async fn corrupt_backup_is_rejected() {
 async fn an_export_stays_readable_when_newer_snapshots_take_its_place() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
-    let export = replica.export(test_deadline()).await.expect("it is exported");
+    let export = replica.export(test_deadline()).await.expect("the export succeeds");
     for number in 1..=4 {
         replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
         replica.snapshot(test_deadline()).await.expect("the snapshot is built");

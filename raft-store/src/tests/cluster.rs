@@ -15,7 +15,7 @@ use crate::{BarrierError, ProposeError, Replica, Role, TransferError};
 
 /// Waits until all replicas have applied `index`, and compares their digests.
 async fn assert_converged(replicas: &[Replica], index: u64) {
-    wait_until("all have applied it", || {
+    wait_until("all replicas apply the entry", || {
         replicas.iter().all(|replica| replica.status().applied_index >= index)
     })
     .await;
@@ -41,7 +41,7 @@ async fn committed_entries_reach_all_replicas() {
         assert!(committed.outcome.is_ok(), "{:?}", committed.outcome);
         assert!(committed.index > last);
         last = committed.index;
-        assert!(leader.read(|view| has_key(view, number)), "what is answered is applied");
+        assert!(leader.read(|view| has_key(view, number)), "an acknowledged write must be visible");
     }
     assert!(leader.barrier(test_deadline()).await.expect("the node is leader") >= last);
     assert_converged(&replicas, last).await;
@@ -117,7 +117,7 @@ async fn leadership_is_transferred_on_request() {
     let leader = leader_of(&replicas).await;
     assert_eq!(leader.status().id, NodeId(3));
     let stale = leader.propose_in_term(term, create_key(2), test_deadline()).await;
-    assert!(matches!(stale, Err(ProposeError::NotLeader { .. })), "decided in another term");
+    assert!(matches!(stale, Err(ProposeError::NotLeader { .. })), "the term is stale");
     leader.propose(create_key(2), test_deadline()).await.expect("the proposal commits");
     assert_eq!(*leader.watch_leader().borrow(), Some((leader.status().term, NodeId(3))),);
 }
@@ -133,7 +133,7 @@ async fn isolated_leader_reports_unknown_outcome_and_fails_barriers() {
     let moment = Instant::now() + Duration::from_millis(300);
     assert!(replicas[0].barrier(moment).await.is_err());
     let leader = leader_of(&replicas[1..]).await;
-    leader.propose(create_key(2), test_deadline()).await.expect("the others go on");
+    leader.propose(create_key(2), test_deadline()).await.expect("the remaining majority commits");
     // The isolated leader's lease has expired, so it now rejects proposals without appending them.
     let answer = replicas[0].propose(create_key(3), test_deadline()).await;
     assert_eq!(answer, Err(ProposeError::NotLeader { leader: None }));
@@ -162,7 +162,7 @@ async fn a_member_far_behind_is_sent_a_snapshot() {
     // The installed snapshot survives a restart of the follower.
     drop(restarted);
     within(10, cluster.stop(3)).await;
-    let (restarted, report) = cluster.open(3).await.expect("it comes back again");
+    let (restarted, report) = cluster.open(3).await.expect("the node restarts");
     assert_eq!(report.path, crate::RecoveryPath::Whole);
     assert_converged(&[leader.clone(), restarted], last.index).await;
 }
@@ -171,7 +171,7 @@ async fn a_member_far_behind_is_sent_a_snapshot() {
 async fn removed_member_is_neither_voter_nor_learner() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    replicas[0].remove(NodeId(3), test_deadline()).await.expect("it is removed");
+    replicas[0].remove(NodeId(3), test_deadline()).await.expect("the member is removed");
     let status = replicas[0].status();
     assert_eq!(status.voters, [BTreeSet::from([NodeId(1), NodeId(2)])]);
     assert!(status.learners.is_empty());
@@ -209,22 +209,22 @@ async fn silent_leader_is_reported_as_unknown() {
     wait_until("all know the leader", || replicas.iter().all(|it| led(it) == Some(NodeId(1))))
         .await;
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert!(replicas.iter().all(|it| led(it) == Some(NodeId(1))), "it is heard all the time");
+    assert!(replicas.iter().all(|it| led(it) == Some(NodeId(1))), "a live leader must stay known");
 
     // Disable elections on both followers, so that openraft keeps reporting the dead leader.
     replicas[1].set_may_campaign(false);
     replicas[2].set_may_campaign(false);
     cluster.kill(1);
-    wait_until("its followers notice", || replicas[1..].iter().all(|it| led(it).is_none())).await;
+    wait_until("the followers report no leader", || replicas[1..].iter().all(|it| led(it).is_none())).await;
     assert!(replicas[1].had_leader_within(Duration::from_mins(1)));
-    wait_until("it is long ago", || !replicas[1].had_leader_within(Duration::from_secs(1))).await;
+    wait_until("the last leader contact is a second old", || !replicas[1].had_leader_within(Duration::from_secs(1))).await;
 
     replicas[1].set_may_campaign(true);
-    wait_until("the next one leads", || replicas[1..].iter().all(|it| led(it) == Some(NodeId(2))))
+    wait_until("node 2 is leader", || replicas[1..].iter().all(|it| led(it) == Some(NodeId(2))))
         .await;
     assert!(replicas[2].had_leader_within(Duration::from_secs(1)));
     cluster.kill(3);
-    wait_until("it finds no quorum", || led(&replicas[1]).is_none()).await;
+    wait_until("the leader loses its quorum", || led(&replicas[1]).is_none()).await;
 }
 
 /// The old leader must reclaim leadership by itself: the transfer target is dead, and elections are
@@ -251,5 +251,5 @@ async fn a_transfer_that_fails_leaves_a_leader() {
     let handed = leader.transfer_leader(NodeId(2), test_deadline()).await;
     assert_eq!(handed, Err(TransferError::Timeout));
     assert_eq!(leader.status().term, term);
-    leader.propose(create_key(3), test_deadline()).await.expect("it leads on");
+    leader.propose(create_key(3), test_deadline()).await.expect("the leader still commits");
 }

@@ -16,11 +16,11 @@ const LOW: Option<u64> = Some(RESERVE - 1);
 const FULL: Option<u64> = Some(RESERVE / 2 - 1);
 
 async fn until_state(replica: &Replica, state: StorageState) {
-    wait_until("the disk is looked at", || replica.status().storage.state == state).await;
+    wait_until("the disk state changes", || replica.status().storage.state == state).await;
 }
 
 async fn until_reported(leader: &Replica, node: u64, state: StorageState) {
-    wait_until("the leader has heard", || {
+    wait_until("the leader learns the disk state", || {
         leader.status().storage_of.get(&NodeId(node)).is_some_and(|heard| heard.state == state)
     })
     .await;
@@ -30,7 +30,7 @@ async fn until_reported(leader: &Replica, node: u64, state: StorageState) {
 async fn leader_with_full_disk_rejects_changes_and_recovers() {
     let mut cluster = TestCluster::new(1);
     let leader = cluster.form().await.swap_remove(0);
-    leader.propose(create_key(1), test_deadline()).await.expect("there is room");
+    leader.propose(create_key(1), test_deadline()).await.expect("the disk has space");
 
     cluster.set_free_space(1, LOW);
     until_state(&leader, StorageState::Low).await;
@@ -46,12 +46,12 @@ async fn leader_with_full_disk_rejects_changes_and_recovers() {
     assert_eq!(rejected, Err(ProposeError::StorageFull));
     let rejected = leader.remove(NodeId(9), test_deadline()).await;
     assert!(matches!(rejected, Err(MembershipError::Rejected(_))), "{rejected:?}");
-    leader.barrier(test_deadline()).await.expect("reads go on");
+    leader.barrier(test_deadline()).await.expect("reads still succeed");
     assert!(leader.read(|view| has_key(view, 1) && !has_key(view, 2)));
 
     cluster.set_free_space(1, None);
     until_state(&leader, StorageState::Ok).await;
-    leader.propose(create_key(2), test_deadline()).await.expect("there is room again");
+    leader.propose(create_key(2), test_deadline()).await.expect("the disk has space again");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -59,16 +59,16 @@ async fn one_full_follower_lags_and_two_stop_the_changes() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     let leader = &replicas[0];
-    leader.propose(create_key(1), test_deadline()).await.expect("there is room");
+    leader.propose(create_key(1), test_deadline()).await.expect("the disk has space");
 
     cluster.set_free_space(3, FULL);
     until_state(&replicas[2], StorageState::Full).await;
     let before = replicas[2].status().last_log_index;
     let term = leader.status().term;
     for number in 2..20 {
-        leader.propose(create_key(number), test_deadline()).await.expect("two of three have room");
+        leader.propose(create_key(number), test_deadline()).await.expect("a quorum has disk space");
     }
-    assert_eq!(replicas[2].status().last_log_index, before, "it takes in no entry");
+    assert_eq!(replicas[2].status().last_log_index, before, "a full disk must accept no entries");
 
     // With node 2 low on space but not full, a quorum can still store revocations, though not new
     // keys.
@@ -83,18 +83,18 @@ async fn one_full_follower_lags_and_two_stop_the_changes() {
     let began = Instant::now();
     let rejected = leader.propose(disable_key(2), test_deadline()).await;
     assert_eq!(rejected, Err(ProposeError::StorageFull));
-    assert!(began.elapsed() < Duration::from_secs(1), "not by a deadline");
-    leader.barrier(test_deadline()).await.expect("heartbeats pass, so reads go on");
+    assert!(began.elapsed() < Duration::from_secs(1), "the rejection must be immediate");
+    leader.barrier(test_deadline()).await.expect("reads need only heartbeats");
 
     cluster.set_free_space(2, None);
     cluster.set_free_space(3, None);
     until_reported(leader, 2, StorageState::Ok).await;
     until_reported(leader, 3, StorageState::Ok).await;
-    let last = leader.propose(create_key(20), test_deadline()).await.expect("there is room again");
+    let last = leader.propose(create_key(20), test_deadline()).await.expect("the disk has space again");
     assert!(last.outcome.is_ok());
-    wait_until("the third has caught up", || replicas[2].status().applied_index >= last.index)
+    wait_until("node 3 catches up", || replicas[2].status().applied_index >= last.index)
         .await;
-    assert_eq!(replicas[2].status().term, term, "nobody needed another leader");
+    assert_eq!(replicas[2].status().term, term, "there must be no election");
     assert!(replicas[2].read(|view| has_key(view, 19)));
 }
 
@@ -116,7 +116,7 @@ async fn leader_learns_of_full_disks_from_rejected_entries() {
     until_state(&replicas[2], StorageState::Full).await;
     let moment = Instant::now() + Duration::from_millis(300);
     let lost = leader.propose(create_key(1), moment).await;
-    assert!(matches!(lost, Err(ProposeError::Unknown(_))), "it is in one log: {lost:?}");
+    assert!(matches!(lost, Err(ProposeError::Unknown(_))), "only the leader has the entry: {lost:?}");
     let rejected = leader.propose(create_key(2), test_deadline()).await;
     assert_eq!(rejected, Err(ProposeError::StorageFull));
 }
@@ -127,18 +127,18 @@ async fn a_snapshot_that_would_not_fit_is_not_begun() {
     cluster.adjust = |config| config.snapshot_log_bytes = 4 << 10;
     cluster.set_free_space(1, Some(RESERVE / 2 + (1 << 10)));
     let leader = cluster.create(1).await;
-    leader.initialise().await.expect("it is initialised");
+    leader.initialise().await.expect("the cluster bootstraps");
     leader
         .propose(super::commands::initialise(), test_deadline())
         .await
-        .expect("it may use the reserve");
+        .expect("bootstrap may use the reserve");
     assert_eq!(leader.snapshot(test_deadline()).await, Err(SnapshotError::StorageFull));
     assert_eq!(leader.status().snapshot_index, 0);
     cluster.set_free_space(1, None);
     until_state(&leader, StorageState::Ok).await;
-    assert!(leader.snapshot(test_deadline()).await.expect("it fits now") > 0);
+    assert!(leader.snapshot(test_deadline()).await.expect("the snapshot fits") > 0);
     for number in 1..40 {
-        leader.propose(create_key(number), test_deadline()).await.expect("there is room");
+        leader.propose(create_key(number), test_deadline()).await.expect("the disk has space");
     }
     wait_until("the log is purged", || leader.status().purged_index > 0).await;
 }
@@ -153,19 +153,19 @@ async fn a_follower_far_behind_waits_for_room_for_its_snapshot() {
     let before = leader.status().applied_index;
     write_until_purged_past(leader, leader, before).await;
     cluster.set_free_space(3, FULL);
-    let (restarted, _) = cluster.open(3).await.expect("it starts: reads need no room");
+    let (restarted, _) = cluster.open(3).await.expect("the node starts on a full disk");
     until_reported(leader, 3, StorageState::Full).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
-    assert_eq!(restarted.status().snapshot_index, 0, "there is no room for it");
+    assert_eq!(restarted.status().snapshot_index, 0, "the snapshot does not fit");
     cluster.set_free_space(3, None);
-    wait_until("it is installed", || restarted.status().applied_index > before).await;
+    wait_until("the snapshot is installed", || restarted.status().applied_index > before).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn startup_on_a_full_disk_fails_without_changes() {
     let mut cluster = TestCluster::new(1);
     let leader = cluster.form().await.swap_remove(0);
-    leader.propose(create_key(1), test_deadline()).await.expect("there is room");
+    leader.propose(create_key(1), test_deadline()).await.expect("the disk has space");
     drop(leader);
     within(10, cluster.stop(1)).await;
     cluster.set_free_space(1, Some(4 << 10));
@@ -175,6 +175,6 @@ async fn startup_on_a_full_disk_fails_without_changes() {
     cluster.set_free_space(1, FULL);
     let (restarted, report) = cluster.open(1).await.expect("nearly full is enough to start");
     assert_eq!(report.path, crate::RecoveryPath::Whole);
-    wait_until("it leads", || restarted.status().role == crate::Role::Leader).await;
+    wait_until("the node is leader", || restarted.status().role == crate::Role::Leader).await;
     assert!(restarted.read(|view| has_key(view, 1)));
 }

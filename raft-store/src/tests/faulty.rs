@@ -32,7 +32,7 @@ async fn gets_vote(cluster: &TestCluster, of: u64, term: u64) -> Result<bool, Ca
     let (vote, last_log_id) = (Vote::new(term, 3), Some(log_id(term, 1 << 40)));
     let request = RaftMessage::Vote(VoteRequest { vote, last_log_id, leadership_transfer: true });
     let answer = send_message(cluster, 3, of, &request).await?;
-    Ok(decode::<VoteResponse<TypeConfig>>(&answer).expect("an answer").vote_granted)
+    Ok(decode::<VoteResponse<TypeConfig>>(&answer).expect("the response decodes").vote_granted)
 }
 
 fn voted_in(term: u64) -> RaftMessage {
@@ -47,13 +47,13 @@ async fn maximum_term_is_rejected() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     for node in [1, 2] {
-        let rejected = gets_vote(&cluster, node, u64::MAX).await.expect_err("it is refused");
+        let rejected = gets_vote(&cluster, node, u64::MAX).await.expect_err("the message is rejected");
         assert!(rejected.to_string().contains("more than 2^32 above"), "{rejected}");
         send_message(&cluster, 3, node, &voted_in(u64::MAX)).await.expect("the node responds");
         assert_eq!(fenced_by(&cluster.replica(node)), None);
     }
     // An implausibly high term must also be rejected when it arrives in a response.
-    skip_to_term(&replicas[2].0.raft, u64::MAX / 2).await.expect("it runs");
+    skip_to_term(&replicas[2].0.raft, u64::MAX / 2).await.expect("the node is running");
     for number in 1..=20 {
         commit_with_retry(&replicas[..2], number).await;
     }
@@ -65,7 +65,7 @@ async fn members_whose_terms_were_driven_apart_elect_a_leader_again() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     within(10, cluster.stop(3)).await;
-    skip_to_term(&replicas[1].0.raft, 2 * TERM_JUMP_MAX).await.expect("it runs");
+    skip_to_term(&replicas[1].0.raft, 2 * TERM_JUMP_MAX).await.expect("the node is running");
     commit_with_retry(&replicas[..2], 1).await;
 }
 
@@ -80,7 +80,7 @@ async fn only_the_chosen_target_may_claim_a_transfer() {
         .await
         .expect("the proposal commits")
         .index;
-    replicas[1].wait_applied(index, test_deadline()).await.expect("it is applied");
+    replicas[1].wait_applied(index, test_deadline()).await.expect("the entry is applied");
     let term = replicas[0].status().term;
     let named = TransferLeaderRequest::new(Vote::new_committed(term, 3), 3, None);
     let by_itself = RaftMessage::TransferLeader(named);
@@ -109,7 +109,7 @@ async fn one_false_loss_report_stops_no_node() {
         wait_until("the fence is lifted", || fenced_by(&target).is_none()).await;
         assert!(
             !gets_vote(&cluster, node, 1000).await.expect("the node responds"),
-            "in a told term"
+            "the node must not vote again in the reported term"
         );
         within(10, cluster.stop(3)).await;
         commit_with_retry(&replicas[..2], 1).await;
@@ -122,11 +122,11 @@ async fn fenced_node_does_not_vote_and_stops_on_a_second_report() {
     let replicas = cluster.form().await;
     within(10, cluster.stop(3)).await;
     send_message(&cluster, 3, 2, &voted_in(1000)).await.expect("the node responds");
-    let rejected = gets_vote(&cluster, 2, 2000).await.expect_err("it does not vote");
+    let rejected = gets_vote(&cluster, 2, 2000).await.expect_err("a fenced node does not vote");
     assert!(rejected.to_string().contains("is fenced"), "{rejected}");
     send_message(&cluster, 1, 2, &voted_in(1000)).await.expect("the node responds");
     let why = within(10, replicas[1].fatal()).await;
-    assert!(why.contains("Node 1 says so, and node 3 knows"), "{why}");
+    assert!(why.contains("according to nodes 1 and 3"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -134,6 +134,6 @@ async fn member_cannot_impersonate_another() {
     let mut cluster = TestCluster::new(3);
     cluster.form().await;
     let as_second = RaftMessage::Vote(VoteRequest::new(Vote::new(9, 2), None));
-    let rejected = send_message(&cluster, 3, 1, &as_second).await.expect_err("it is refused");
+    let rejected = send_message(&cluster, 3, 1, &as_second).await.expect_err("the message is rejected");
     assert!(rejected.to_string().contains("node 3 claims to be node 2"), "{rejected}");
 }

@@ -52,9 +52,9 @@ fn digests() -> Vec<(u16, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "writes the directory of the newest format, once, when it is new"]
+#[ignore = "run once per new format to write its golden directory"]
 async fn the_golden_directories_are_written() {
-    assert!(std::env::var("GOLDEN").is_ok_and(|verb| verb == "write"), "see above");
+    assert!(std::env::var("GOLDEN").is_ok_and(|verb| verb == "write"), "set GOLDEN=write to run this test");
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     if FORMAT > FORMAT_OLDEST {
@@ -96,7 +96,7 @@ async fn directories_of_every_format_open_and_accept_writes() {
             let path =
                 if lost.is_some() { RecoveryPath::FromSnapshot } else { RecoveryPath::Whole };
             assert_eq!(report.path, path, "format {format}");
-            wait_until("it leads", || replica.status().leader == Some(NodeId(1))).await;
+            wait_until("the node is leader", || replica.status().leader == Some(NodeId(1))).await;
             replica.barrier(test_deadline()).await.expect("the node is leader");
             assert_eq!(replica.status().state_digest.value, digest, "format {format}");
             assert!(replica.read(|view| (1..=KEYS).all(|number| has_key(view, number))));
@@ -161,9 +161,9 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
         change(&cluster.dir(1));
         let part = cluster.dir(1).join(part);
         let before = listing(&part);
-        let Err(rejected) = cluster.open(1).await else { panic!("{part:?}: it opened") };
+        let Err(rejected) = cluster.open(1).await else { panic!("{part:?}: the newer format was accepted") };
         assert!(rejected.to_string().contains(expected), "{part:?}: {rejected}");
-        assert_eq!(listing(&part), before, "it is left alone");
+        assert_eq!(listing(&part), before, "the files must be unchanged");
     }
 }
 
@@ -172,11 +172,11 @@ fn a_state_of_a_newer_format_is_refused() {
     let cluster = cluster_of(FORMAT_OLDEST);
     let config = cluster.config(1);
     let opened =
-        recovery::open(&config, &FatalSignal::new(), &recovery::no_peers).expect("it opens");
+        recovery::open(&config, &FatalSignal::new(), &recovery::no_peers).expect("opening succeeds");
     let cluster = opened.store.read(|view| view::cluster(view)).expect("read succeeds");
-    let newer = model::Cluster { format: 99, ..cluster.expect("there is one") };
+    let newer = model::Cluster { format: 99, ..cluster.expect("read succeeds") };
     let changes = [(vec![17], Some(trust::encode(&newer)))].into();
-    opened.store.commit(changes, opened.store.meta()).expect("it is made");
+    opened.store.commit(changes, opened.store.meta()).expect("write succeeds");
     opened.store.flush_now().expect("write succeeds");
     opened.store.close();
     drop(opened);
@@ -199,7 +199,7 @@ async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
     replicas[0].propose(switch_format(2), test_deadline()).await.expect("the proposal commits");
     let why = within(10, replicas[2].fatal()).await;
     assert!(why.contains("format 2 is in force, this node reads up to format 1"), "{why}");
-    replicas[0].propose(create_key(2), test_deadline()).await.expect("the others go on");
+    replicas[0].propose(create_key(2), test_deadline()).await.expect("the remaining majority commits");
     assert!(!replicas[2].read(|view| has_key(view, 2)));
     let applied = replicas[0].status().applied_index;
     drop(replicas);
@@ -207,7 +207,7 @@ async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
 
     cluster.adjust = |_| {};
     let (replica, _) = cluster.open(3).await.expect("the node restarts");
-    wait_until("it has what the others have", || replica.status().applied_index >= applied).await;
+    wait_until("the node catches up", || replica.status().applied_index >= applied).await;
     let (ours, theirs) = (replica.status(), cluster.replica(1).status());
     assert_eq!(ours.state_digest.value, theirs.state_digest.value);
 }
@@ -218,7 +218,7 @@ fn listing(dir: &Path) -> Vec<(PathBuf, u64)> {
     let mut left = vec![dir.to_path_buf()];
     while let Some(dir) = left.pop() {
         for entry in fs::read_dir(dir).expect("read succeeds").flatten() {
-            let meta = entry.metadata().expect("it is there");
+            let meta = entry.metadata().expect("the path exists");
             if meta.is_dir() {
                 left.push(entry.path());
             } else {

@@ -14,7 +14,7 @@ async fn replicas_elect_a_leader_and_commit_in_memory() {
     let mut cluster = TestCluster::in_memory(3);
     let replicas = cluster.form().await;
     replicas[0].propose(create_key(1), test_deadline()).await.expect("the proposal commits");
-    wait_until("all have applied it", || {
+    wait_until("all replicas apply the entry", || {
         replicas.iter().all(|replica| replica.read(|view| has_key(view, 1)))
     })
     .await;
@@ -29,7 +29,7 @@ async fn replicas_elect_a_leader_and_commit_in_memory() {
 
     // After its restart, node 1 receives the entries that it missed.
     let (first, _) = cluster.open(1).await.expect("the node restarts");
-    wait_until("it has caught up", || first.status().applied_index >= committed.index).await;
+    wait_until("the node catches up", || first.status().applied_index >= committed.index).await;
     assert!(first.read(|view| has_key(view, 1) && has_key(view, 2)));
     drop((first, rest, leader));
     for node in 1..=3 {
@@ -63,7 +63,7 @@ async fn every_replica_notifies_its_subscribers() {
     for command in [create_key(1), create_key(1), taken, create_key(2)] {
         let _ = replicas[0].propose(command, test_deadline()).await.expect("the proposal commits");
     }
-    wait_until("all are told", || {
+    wait_until("all subscribers are notified", || {
         subscribers.iter().all(|subscriber| subscriber.0.lock().expect("no panic").len() >= 2)
     })
     .await;

@@ -22,7 +22,7 @@ async fn leader_without_quorum_does_not_block_elections() {
     cluster.cut(1, 3);
     cluster.cut(1, 4);
     let leader = leader_of(&replicas[1..4]).await;
-    leader.propose(create_key(1), test_deadline()).await.expect("a majority holds it");
+    leader.propose(create_key(1), test_deadline()).await.expect("the proposal commits");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -30,24 +30,24 @@ async fn interrupted_membership_change_is_completed() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     let joint = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2])];
-    let joint = Membership::new(joint, BTreeSet::from([1, 2, 3])).expect("it has its voters");
+    let joint = Membership::new(joint, BTreeSet::from([1, 2, 3])).expect("the membership is valid");
     let appended = replicas[0].0.raft.append_membership(joint, EntryPayload::Blank, []).await;
-    appended.expect("the leader takes it");
-    wait_until("it is joint no more", || {
+    appended.expect("the leader appends the membership entry");
+    wait_until("the joint configuration ends", || {
         let voters = replicas[0].status().voters;
         voters == [BTreeSet::from([NodeId(1), NodeId(2)])]
     })
     .await;
     // A further membership change now succeeds.
     let all = [1, 2, 3].map(NodeId).into();
-    replicas[0].set_voters(all, test_deadline()).await.expect("they vote again");
+    replicas[0].set_voters(all, test_deadline()).await.expect("the voters are set");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn raft_panic_is_fatal() {
     let mut cluster = TestCluster::new(1);
     let replicas = cluster.form().await;
-    let panics = replicas[0].0.raft.with_raft_state(|_| -> () { panic!("as if it had a fault") });
+    let panics = replicas[0].0.raft.with_raft_state(|_| -> () { panic!("injected panic") });
     assert!(panics.await.is_err());
     let why = within(10, replicas[0].fatal()).await;
     assert!(why.contains("panicked"), "{why}");

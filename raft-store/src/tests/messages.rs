@@ -35,7 +35,7 @@ fn last() -> Option<LogId> {
 
 fn members() -> openraft::Membership<u64, ()> {
     let halves = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2])];
-    openraft::Membership::new(halves, BTreeSet::from([1, 2, 3, 4])).expect("it has its voters")
+    openraft::Membership::new(halves, BTreeSet::from([1, 2, 3, 4])).expect("the membership is valid")
 }
 
 fn meta() -> SnapshotMeta {
@@ -102,7 +102,7 @@ fn requests() -> Vec<(&'static str, RaftMessage)> {
 /// Encodes a value, and asserts that the bytes survive a decode and re-encode.
 fn bytes<T: Serialize + DeserializeOwned>(value: &T) -> Vec<u8> {
     let bytes = encode(value);
-    let read: T = decode(&bytes).expect("it reads its own bytes");
+    let read: T = decode(&bytes).expect("the encoded value decodes");
     assert_eq!(encode(&read), bytes);
     bytes
 }

@@ -23,7 +23,7 @@ async fn write(leader: &Replica, third: &Replica, keys: std::ops::RangeInclusive
             .expect("the proposal commits")
             .index;
     }
-    wait_until("the third has applied it", || third.status().applied_index >= index).await;
+    wait_until("node 3 catches up", || third.status().applied_index >= index).await;
 }
 
 /// Forms a three-node cluster, copies node 3's directory, lets node 3 acknowledge more entries, and
@@ -49,7 +49,7 @@ fn replace(there: &Path, by: &Path) {
 
 fn assert_rolled_back(rejected: Option<OpenError>, who: &str) {
     let Some(OpenError::RolledBack { knows, what }) = rejected else {
-        panic!("it was to be refused, not: {rejected:?}");
+        panic!("expected a rollback error, got {rejected:?}");
     };
     println!("{knows}: {what}");
     assert!(who.is_empty() || knows == who, "{knows}: {what}");
@@ -67,11 +67,11 @@ async fn rolled_back_member_recovers_lost_entries() {
 
     // Roll back the whole directory. Only the leader's record of acknowledgements reveals this.
     replace(&cluster.dir(3), &older);
-    let (third, report) = cluster.open(3).await.expect("one word does not end it");
+    let (third, report) = cluster.open(3).await.expect("one loss report does not prevent startup");
     assert_eq!(report.compared_with, [NodeId(1), NodeId(2)]);
     assert_eq!(report.doubted_by, Some(NodeId(1)));
     wait_until("the fence is lifted", || fenced_by(&third).is_none()).await;
-    assert!(third.read(|view| has_key(view, 10)), "it takes part with less than it promised");
+    assert!(third.read(|view| has_key(view, 10)), "the node was unfenced before it recovered its entries");
     within(10, cluster.stop(2)).await;
     commit_with_retry(&[replicas[0].clone(), third], 11).await;
 }
@@ -91,8 +91,8 @@ async fn startup_fails_if_two_peers_report_a_loss() {
     let newer = cluster.dir(3).with_extension("newer");
     copy(&cluster.dir(3), &newer);
     replace(&cluster.dir(3), &cluster.dir(3).with_extension("older"));
-    assert_rolled_back(cluster.open(3).await.err(), "Node 1 says so, and node 2");
-    assert_rolled_back(cluster.open(3).await.err(), "Node 1 says so, and node 2");
+    assert_rolled_back(cluster.open(3).await.err(), "nodes 1 and 2");
+    assert_rolled_back(cluster.open(3).await.err(), "nodes 1 and 2");
 
     // The node starts normally once its up-to-date directory is restored.
     replace(&cluster.dir(3), &newer);
@@ -116,12 +116,12 @@ async fn lost_vote_is_reported_by_the_leader_it_elected() {
     leader_of(&second).await;
     within(10, cluster.stop(3)).await;
     replace(&cluster.dir(3), &older);
-    assert_eq!(cluster.open(3).await.expect("it starts").1.doubted_by, Some(NodeId(2)));
+    assert_eq!(cluster.open(3).await.expect("startup succeeds").1.doubted_by, Some(NodeId(2)));
 
     // The node stays fenced after a restart, even if no peer repeats the data-loss report.
     cluster.kill(3);
     cluster.hide_members(true);
-    assert_eq!(cluster.open(3).await.expect("it starts").1.doubted_by, Some(NodeId(2)));
+    assert_eq!(cluster.open(3).await.expect("startup succeeds").1.doubted_by, Some(NodeId(2)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -133,19 +133,19 @@ async fn leader_fences_a_rollback_missed_at_startup() {
     let older = cluster.dir(3).with_extension("older");
     replace(&cluster.dir(3), &older);
     cluster.hide_members(true);
-    let (third, report) = cluster.open(3).await.expect("nobody tells it");
+    let (third, report) = cluster.open(3).await.expect("the node starts without querying its peers");
     cluster.hide_members(false);
     assert_eq!(report.compared_with, []);
-    wait_until("it is told", || fenced_by(&third) == Some(1)).await;
+    wait_until("the leader fences the node", || fenced_by(&third) == Some(1)).await;
 
     let moment = Instant::now() + Duration::from_millis(500);
     let alone = leader.propose(create_key(21), moment).await;
     assert!(!matches!(alone, Ok(_) | Err(ProposeError::Stopped)), "{alone:?}");
     assert!(leader.barrier(Instant::now() + Duration::from_millis(500)).await.is_err());
-    assert_eq!(fenced_by(&third), Some(1), "the second member was not asked");
+    assert_eq!(fenced_by(&third), Some(1), "the fence must stay while node 2 is down");
 
-    assert_eq!(third.lift_fence().await.expect("it runs"), Some(NodeId(1)));
+    assert_eq!(third.lift_fence().await.expect("the node is running"), Some(NodeId(1)));
     commit_with_retry(&[leader, third.clone()], 22).await;
-    wait_until("it has all again", || third.read(|view| has_key(view, 10) && has_key(view, 22)))
+    wait_until("the node recovers all keys", || third.read(|view| has_key(view, 10) && has_key(view, 22)))
         .await;
 }

@@ -34,7 +34,7 @@ async fn write_until_purged(replica: &Replica, mut last: u64) {
 
 /// Returns the active sled directory within a replica's data directory.
 fn current(dir: &Path) -> PathBuf {
-    let text = fs::read_to_string(dir.join("state/CURRENT")).expect("there is one");
+    let text = fs::read_to_string(dir.join("state/CURRENT")).expect("read succeeds");
     let number = text.split_whitespace().next().and_then(|word| word.parse::<u64>().ok());
     dir.join(format!("state/gen-{:06}", number.expect("a number")))
 }
@@ -51,7 +51,7 @@ fn damage(file: &Path) {
 
 async fn reopen(cluster: &mut TestCluster) -> (Replica, crate::RecoveryReport) {
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
-    wait_until("it leads", || replica.status().leader == Some(NodeId(1))).await;
+    wait_until("the node is leader", || replica.status().leader == Some(NodeId(1))).await;
     replica.barrier(test_deadline()).await.expect("the node is leader");
     (replica, report)
 }
@@ -94,7 +94,7 @@ async fn one_flipped_bit_anywhere_in_sled_is_never_served() {
     fs::rename(cluster.dir(1), &kept).expect("rename succeeds");
     let file = current(&kept).join("db");
     let bytes = fs::read(&file).expect("read succeeds");
-    let used = bytes.iter().rposition(|byte| *byte != 0).expect("it is not empty");
+    let used = bytes.iter().rposition(|byte| *byte != 0).expect("the file is not empty");
     for part in 0..8 {
         let _ = fs::remove_dir_all(cluster.dir(1));
         copy(&kept, &cluster.dir(1));
@@ -229,7 +229,7 @@ async fn lost_state_and_snapshots_are_fetched_from_a_peer() {
     let first = cluster.replica(1);
     let committed =
         first.propose(create_key(last + 1), test_deadline()).await.expect("the proposal commits");
-    wait_until("it has caught up", || third.status().applied_index >= committed.index).await;
+    wait_until("the node catches up", || third.status().applied_index >= committed.index).await;
     assert!(third.read(|view| has_key(view, 1) && has_key(view, last + 1)));
     assert_eq!(third.status().state_digest.value, first.status().state_digest.value);
 
@@ -256,7 +256,7 @@ async fn replica_is_recovered_after_applying_its_log() {
         index = committed.expect("the proposal commits").index;
     }
     let third = cluster.replica(3);
-    wait_until("it has all", || third.status().applied_index >= index && third.is_recovered())
+    wait_until("the node has all entries", || third.status().applied_index >= index && third.is_recovered())
         .await;
     drop((replicas, third));
     for node in [3, 2, 1] {
@@ -268,9 +268,9 @@ async fn replica_is_recovered_after_applying_its_log() {
     let (third, report) = cluster.open(3).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::Whole);
     assert!(report.applied_index < report.last_log_index, "{report:?}");
-    assert!(!third.is_recovered(), "nobody has told it what of its log is committed");
+    assert!(!third.is_recovered(), "no leader has sent a commit index yet");
     let (first, _) = cluster.open(1).await.expect("the node restarts");
-    wait_until("both are back", || first.is_recovered() && third.is_recovered()).await;
+    wait_until("both nodes have recovered", || first.is_recovered() && third.is_recovered()).await;
     assert!(third.status().applied_index >= report.last_log_index);
     assert!(third.read(|view| has_key(view, 40)));
 }

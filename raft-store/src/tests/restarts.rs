@@ -122,10 +122,10 @@ impl DamagedReplica {
         within(10, cluster.stop(1)).await;
         let (dir, kept) = (cluster.dir(1), cluster.dir(1).with_extension("kept"));
         let newest =
-            files_with_suffix(&dir.join("snapshots"), ".snapshot").pop().expect("there are two");
+            files_with_suffix(&dir.join("snapshots"), ".snapshot").pop().expect("a snapshot exists");
         let of_peer = fs::read(newest).expect("read succeeds");
         fs::remove_dir_all(dir.join("snapshots")).expect("removal succeeds");
-        let text = fs::read_to_string(dir.join("state/CURRENT")).expect("there is one");
+        let text = fs::read_to_string(dir.join("state/CURRENT")).expect("read succeeds");
         let number = text.split_whitespace().next().expect("a number").parse::<u64>();
         let number = number.expect("a number");
         let condemned = dir.join(format!("state/gen-{number:06}/CONDEMNED"));
@@ -229,14 +229,14 @@ async fn a_few_kills_during_open_do_not_count_as_corruption() {
     fs::write(&marker, "19\n").expect("write succeeds");
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::Whole);
-    assert!(!marker.exists(), "what opens is no reason to count on");
+    assert!(!marker.exists(), "a successful open must reset the crash count");
     drop(replica);
     within(10, cluster.stop(1)).await;
 
     fs::write(&marker, "20\n").expect("write succeeds");
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromLog);
-    let why = report.quarantined.expect("it was put away");
+    let why = report.quarantined.expect("the state was quarantined");
     assert!(why.contains("died 20 times in a row while opening it"), "{why}");
     assert_eq!(replica.quarantined().len(), 1);
 }

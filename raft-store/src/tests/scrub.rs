@@ -27,7 +27,7 @@ async fn concurrent_writes_cause_no_false_alarm() {
     for proposal in proposals {
         proposal.await.expect("no panic").expect("the proposal commits");
     }
-    wait_until("all was read again", || replica.status().scrubbed_at.is_some()).await;
+    wait_until("a scrub completes", || replica.status().scrubbed_at.is_some()).await;
     let still = tokio::time::timeout(Duration::from_millis(100), replica.fatal()).await;
     assert!(still.is_err(), "{still:?}");
 }
@@ -41,7 +41,7 @@ async fn concurrent_flushes_cause_no_false_alarm() {
         replica.propose(create_key(number), test_deadline()).await.expect("the proposal commits");
         replica.0.store.flush().await.expect("write succeeds");
     }
-    wait_until("all was read again", || replica.status().scrubbed_at.is_some()).await;
+    wait_until("a scrub completes", || replica.status().scrubbed_at.is_some()).await;
     let still = tokio::time::timeout(Duration::from_millis(100), replica.fatal()).await;
     assert!(still.is_err(), "{still:?}");
 }
@@ -62,7 +62,7 @@ async fn corrupt_state_is_detected_and_rebuilt() {
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromLog);
     assert!(report.quarantined.is_some_and(|why| why.contains("while it was in use")));
-    wait_until("it has all again", || replica.read(|view| has_key(view, 20))).await;
+    wait_until("the node recovers all keys", || replica.read(|view| has_key(view, 20))).await;
 
     // A second corruption within an hour suggests faulty hardware, so the node must not start
     // again.
@@ -83,9 +83,9 @@ async fn two_snapshots(cluster: &TestCluster, replica: &Replica) -> Vec<PathBuf>
     }
     let found = snapshots(cluster);
     assert_eq!(found.len(), 2, "{found:?}");
-    let newer = found[1].file_name().expect("it has a name").to_string_lossy().into_owned();
+    let newer = found[1].file_name().expect("the path has a file name").to_string_lossy().into_owned();
     let current = cluster.dir(1).join("state/CURRENT");
-    wait_until("the state stands on it", || {
+    wait_until("the newer snapshot becomes the base", || {
         fs::read_to_string(&current).is_ok_and(|text| text.contains(&newer))
     })
     .await;
@@ -112,10 +112,10 @@ async fn corrupt_snapshot_is_quarantined_and_replaced() {
         let replica = cluster.form().await.remove(0);
         let older = two_snapshots(&cluster, &replica).await.remove(0);
         flip(&older, place);
-        wait_until("it is put away", || !older.exists()).await;
-        replica.propose(create_key(3), test_deadline()).await.expect("it goes on");
+        wait_until("the snapshot is quarantined", || !older.exists()).await;
+        replica.propose(create_key(3), test_deadline()).await.expect("the proposal commits");
         replica.snapshot(test_deadline()).await.expect("another one is built");
-        wait_until("two stand", || snapshots(&cluster).len() == 2).await;
+        wait_until("two snapshots exist", || snapshots(&cluster).len() == 2).await;
         drop(replica);
         within(10, cluster.stop(1)).await;
     }
@@ -134,6 +134,6 @@ async fn corrupt_base_snapshot_counts_as_corrupt_state() {
 
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromSnapshot);
-    wait_until("it has all again", || replica.read(|view| has_key(view, 1) && has_key(view, 2)))
+    wait_until("the node recovers all keys", || replica.read(|view| has_key(view, 1) && has_key(view, 2)))
         .await;
 }

@@ -12,14 +12,14 @@ use crate::{OpenError, SurvivingReplica, seed_replica};
 
 /// Collects all records into a map.
 fn records(from: &impl Records) -> BTreeMap<Vec<u8>, Vec<u8>> {
-    from.scan(&[], None, usize::MAX).expect("they read").into_iter().collect()
+    from.scan(&[], None, usize::MAX).expect("read succeeds").into_iter().collect()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_seeded_replica_leads_and_others_join() {
     let mut cluster = TestCluster::new(3);
     let first = cluster.create(1).await;
-    first.initialise().await.expect("it is initialised");
+    first.initialise().await.expect("the cluster bootstraps");
     first
         .propose(super::commands::initialise(), test_deadline())
         .await
@@ -38,12 +38,12 @@ async fn a_seeded_replica_leads_and_others_join() {
         let seeded = tokio::task::spawn_blocking(move || {
             seed_replica(&config, (term, index), &base, &extra)
         });
-        seeded.await.expect("no panic").expect("it is seeded")
+        seeded.await.expect("no panic").expect("the replica is seeded")
     };
     let again = tokio::task::spawn_blocking(move || seed_replica(&config, (1, 1), &base, &extra));
     assert!(matches!(again.await.expect("no panic"), Err(OpenError::NotEmpty(_))));
 
-    let (second, report) = cluster.open(2).await.expect("it opens");
+    let (second, report) = cluster.open(2).await.expect("opening succeeds");
     assert_eq!((report.applied_index, report.last_log_index), (index, index));
     assert_eq!(second.status().state_digest.value, seeded.digest);
     leader_of(std::slice::from_ref(&second)).await;
@@ -55,12 +55,12 @@ async fn a_seeded_replica_leads_and_others_join() {
 
     let third = cluster.create(3).await;
     second.add_learner(NodeId(3), test_deadline()).await.expect("the learner is added");
-    second.promote(NodeId(3), test_deadline()).await.expect("it votes");
-    wait_until("the third has everything", || third.read(|view| has_key(view, 41))).await;
+    second.promote(NodeId(3), test_deadline()).await.expect("the learner is promoted");
+    wait_until("node 3 catches up", || third.read(|view| has_key(view, 41))).await;
     assert_eq!(third.read(|view| records(view)), second.read(|view| records(view)));
 
     cluster.stop(2).await;
-    cluster.open(2).await.expect("it opens again");
+    cluster.open(2).await.expect("the node restarts");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,7 +86,7 @@ async fn a_survivor_has_its_whole_log_and_stays_as_it_is() {
     let read_fn = || {
         let config = config.clone();
         tokio::task::spawn_blocking(move || {
-            let survivor = SurvivingReplica::open(&config).expect("it opens");
+            let survivor = SurvivingReplica::open(&config).expect("opening succeeds");
             let seen = (survivor.last_index(), survivor.committed_index(), survivor.voters());
             let keys = (1..=31).filter(|number| has_key(&survivor, *number)).count() as u64;
             assert!(survivor.term() >= survivor.last_term());

@@ -42,13 +42,13 @@ impl StoreFixture {
         let snapshots = dir.join("snapshots");
         let snapshots =
             SnapshotDirectory::open(disk.clone(), snapshots, &quarantine, origin, key.clone());
-        let snapshots = snapshots.expect("it is opened");
+        let snapshots = snapshots.expect("opening succeeds");
         let generations = Generations::new(disk, state, quarantine, 1 << 20, key).expect("a dir");
-        let loaded = match generations.current().expect("it is read") {
+        let loaded = match generations.current().expect("read succeeds") {
             Some(current) => generations.open(&current, &snapshots).expect("the data is intact"),
             None => {
-                let loaded = generations.create_empty().expect("it is made");
-                generations.activate(&loaded.current()).expect("it is switched to");
+                let loaded = generations.create_empty().expect("write succeeds");
+                generations.activate(&loaded.current()).expect("the generation is activated");
                 loaded
             }
         };
@@ -64,7 +64,7 @@ impl StoreFixture {
             &BTreeMap::new(),
             crate::leaves::ExtraLeaves::Truncate,
         )
-        .expect("there are none");
+        .expect("the audit store opens");
         let store =
             StateStore::new(generations, loaded, leaves, FatalSignal::new()).expect("a store");
         snapshots.set_base(store.base());
@@ -75,7 +75,7 @@ impl StoreFixture {
         self.index += 1;
         let mut state_meta = self.store.meta();
         state_meta.applied = Some(log_id(1, self.index));
-        self.store.commit(changes.clone(), state_meta).expect("the proposal commits");
+        self.store.commit(changes.clone(), state_meta).expect("write succeeds");
     }
 
     fn close(self) {
@@ -130,7 +130,7 @@ proptest! {
                     apply_to_model(&mut model, &changes);
                 }
                 Step::Snapshot(changes) => {
-                    let frozen = rig.store.freeze().expect("it is frozen");
+                    let frozen = rig.store.freeze().expect("the state freezes");
                     rig.commit(&changes);
                     apply_to_model(&mut model, &changes);
                     let built = build(&rig.store, &rig.snapshots, &frozen).expect("the snapshot is built");
@@ -173,7 +173,7 @@ fn scan_skips_deleted_prefix() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut rig = StoreFixture::open(dir.path());
     rig.commit(&(0..5_000).map(|number| (numbered_key(number), Some(vec![7]))).collect());
-    let frozen = rig.store.freeze().expect("it is frozen");
+    let frozen = rig.store.freeze().expect("the state freezes");
     build(&rig.store, &rig.snapshots, &frozen).expect("the snapshot is built");
     rig.commit(&(0..2_500).map(|number| (numbered_key(number), None)).collect());
     rig.store.flush_now().expect("flush succeeds");
@@ -199,7 +199,7 @@ fn repeated_rebase_during_writes() {
     let StoreFixture { store, snapshots, mut index } = rig;
     let (committing, stop) = (Arc::clone(&store), Arc::new(AtomicBool::new(false)));
     let stopped = Arc::clone(&stop);
-    #[expect(clippy::disallowed_methods, reason = "it is joined")]
+    #[expect(clippy::disallowed_methods, reason = "the thread is joined below")]
     let committer = std::thread::spawn(move || {
         let mut round = 0_u32;
         while !stopped.load(Ordering::Relaxed) {
@@ -214,20 +214,20 @@ fn repeated_rebase_during_writes() {
             let changes = (0..8).map(change).collect();
             (round, index) = ((round + 1) % 100_000, index + 1);
             let state_meta = StateMeta { applied: Some(log_id(1, index)), ..committing.meta() };
-            committing.commit(changes, state_meta).expect("the proposal commits");
+            committing.commit(changes, state_meta).expect("write succeeds");
         }
     });
     for _ in 0..8 {
         // Building a snapshot verifies the digest, so it fails if the wrong records were marked as
         // superseded.
-        build(&store, &snapshots, &store.freeze().expect("it is frozen"))
+        build(&store, &snapshots, &store.freeze().expect("the state freezes"))
             .expect("the snapshot is built");
         store.flush_now().expect("flush succeeds");
         snapshots.set_base(store.base());
     }
     stop.store(true, Ordering::Relaxed);
     committer.join().expect("no panic");
-    build(&store, &snapshots, &store.freeze().expect("it is frozen"))
+    build(&store, &snapshots, &store.freeze().expect("the state freezes"))
         .expect("the snapshot is built");
     store.close();
 }
@@ -262,7 +262,7 @@ fn records_may_move_while_they_are_changed() {
         });
         let mut rounds = 0_u32;
         for _ in 0..4 {
-            let frozen = rig.store.freeze().expect("it is frozen");
+            let frozen = rig.store.freeze().expect("the state freezes");
             let building = threads.spawn({
                 let (store, snapshots) = (Arc::clone(&store), &rig.snapshots);
                 move || build(&store, snapshots, &frozen).map(drop)
@@ -277,7 +277,7 @@ fn records_may_move_while_they_are_changed() {
                 let changes = changes.map(|number| (numbered_key(number), value(number))).collect();
                 let mut state_meta = rig.store.meta();
                 state_meta.applied = Some(log_id(1, index));
-                rig.store.commit(changes, state_meta).expect("the proposal commits");
+                rig.store.commit(changes, state_meta).expect("write succeeds");
             }
             rig.index = index;
             building.join().expect("no panic").expect("the snapshot is built");
@@ -319,7 +319,7 @@ fn partial_run_is_discarded() {
     let parts = |tree: &sled::Db| tree.scan_prefix([0, 2]).keys().count();
     let (before, of_another) = {
         let tree =
-            sled::Config::new().path(&generation).cache_capacity(1 << 20).open().expect("it opens");
+            sled::Config::new().path(&generation).cache_capacity(1 << 20).open().expect("opening succeeds");
         let before = parts(&tree);
         for part in tree.scan_prefix([0, 2]) {
             let (key, body) = part.expect("read succeeds");

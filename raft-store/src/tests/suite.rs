@@ -25,12 +25,12 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
             Config::new(dir.path().join("node"), model_types::NodeId(0), CLUSTER, LINEAGE);
         config.segment_bytes = 1 << 20;
         config.sled_cache_bytes = 1 << 20;
-        let opened = recovery::create(&config, &FatalSignal::new()).expect("it is created");
+        let opened = recovery::create(&config, &FatalSignal::new()).expect("creation succeeds");
         let log = LogStore::new(opened.log, None);
         // openraft's suite applies entries that it never logged and purges entries that it never
         // applied, so the durability checks between log and state are disabled here.
         let budget =
-            DiskBudget::new(&config.dir, Arc::clone(&config.space), 0).expect("there is a disk");
+            DiskBudget::new(&config.dir, Arc::clone(&config.space), 0).expect("free space is measured");
         let (weight, budget) = (Arc::default(), Arc::new(budget));
         let machine =
             StateMachine::new(opened.store, opened.snapshots, None, weight, budget, model::FORMAT);
@@ -40,7 +40,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openraft_storage_suite_passes() {
-    let (_dir, _log, mut machine) = Stores.build().await.expect("they are built");
+    let (_dir, _log, mut machine) = Stores.build().await.expect("the stores are built");
     assert_eq!(machine.applied_state().await.expect("read succeeds").0, None);
-    Suite::test_all(Stores).await.expect("the suite holds");
+    Suite::test_all(Stores).await.expect("the suite passes");
 }

@@ -179,7 +179,7 @@ impl TestCluster {
         config
     }
 
-    /// Sets the free space on a node's disk; `None` is plenty.
+    /// Sets the simulated free space on a node's disk. `None` restores the default of 1 TiB.
     pub(super) fn set_free_space(&self, node: u64, free: Option<u64>) {
         self.disks[&node].0.store(free.unwrap_or(AMPLE_FREE_BYTES), Ordering::Relaxed);
     }
@@ -188,8 +188,8 @@ impl TestCluster {
         let peers = self.peers(node);
         let created =
             RecoveredReplica::create(self.config(node), peers.clone(), self.addresses.clone());
-        let created = created.await.expect("it is created");
-        self.start(node, peers, created).await.expect("it starts").0
+        let created = created.await.expect("creation succeeds");
+        self.start(node, peers, created).await.expect("startup succeeds").0
     }
 
     pub(super) async fn open(&mut self, node: u64) -> Result<(Replica, RecoveryReport), OpenError> {
@@ -207,7 +207,7 @@ impl TestCluster {
             replicas.push(self.create(*node).await);
         }
         let first = &replicas[0];
-        first.initialise().await.expect("it is initialised");
+        first.initialise().await.expect("the cluster bootstraps");
         first
             .propose(super::commands::initialise(), test_deadline())
             .await
@@ -216,7 +216,7 @@ impl TestCluster {
             first.add_learner(NodeId(*node), test_deadline()).await.expect("the learner is added");
         }
         let voters = nodes.iter().copied().map(NodeId).collect();
-        first.set_voters(voters, test_deadline()).await.expect("they vote");
+        first.set_voters(voters, test_deadline()).await.expect("the voters are set");
         replicas
     }
 
@@ -247,7 +247,7 @@ impl TestCluster {
 
     /// Delays every message to a node.
     pub(super) fn delay_to(&self, node: u64, round_trip: Duration) {
-        let millis = u64::try_from(round_trip.as_millis()).expect("it is short");
+        let millis = u64::try_from(round_trip.as_millis()).expect("the delay fits in u64");
         self.round_trips[&node].store(millis, Ordering::Relaxed);
     }
 
@@ -258,7 +258,7 @@ impl TestCluster {
     }
 
     pub(super) async fn stop(&mut self, node: u64) {
-        let running_node = self.running.remove(&node).expect("it runs");
+        let running_node = self.running.remove(&node).expect("the node is running");
         running_node.stop.cancel();
         running_node.replica.stop().await;
         // The server task may have been cancelled when the replica's runtime shut down.
@@ -269,7 +269,7 @@ impl TestCluster {
 
     /// Simulates a process kill: the node stops without flushing or transferring leadership.
     pub(super) fn kill(&mut self, node: u64) {
-        let running_node = self.running.remove(&node).expect("it runs");
+        let running_node = self.running.remove(&node).expect("the node is running");
         running_node.served.abort();
         running_node.replica.crash();
     }
@@ -331,13 +331,13 @@ pub(super) async fn write_until_purged_past(leader: &Replica, purged: &Replica, 
 /// Waits until one of the replicas reports that it is the leader, and returns it.
 pub(super) async fn leader_of(replicas: &[Replica]) -> Replica {
     let mut found = None;
-    wait_until("one of them leads", || {
+    wait_until("a replica is leader", || {
         found =
             replicas.iter().find(|replica| replica.status().role == crate::Role::Leader).cloned();
         found.is_some()
     })
     .await;
-    found.expect("it was found")
+    found.expect("a leader was found")
 }
 
 /// Awaits a future, and fails the test if it takes longer than `seconds`.
@@ -352,7 +352,7 @@ pub(super) fn copy(from: &Path, to: &Path) {
         if entry.path().is_dir() {
             copy(&entry.path(), &target);
         } else {
-            fs::copy(entry.path(), target).expect("it copies");
+            fs::copy(entry.path(), target).expect("copy succeeds");
         }
     }
 }

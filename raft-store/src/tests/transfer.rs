@@ -42,7 +42,7 @@ impl SnapshotSender {
 async fn only_an_intact_snapshot_is_installed() {
     let mut cluster = TestCluster::new(2);
     let leader = cluster.create(1).await;
-    leader.initialise().await.expect("it is initialised");
+    leader.initialise().await.expect("the cluster bootstraps");
     leader
         .propose(super::commands::initialise(), test_deadline())
         .await
@@ -53,7 +53,7 @@ async fn only_an_intact_snapshot_is_installed() {
     leader.snapshot(test_deadline()).await.expect("the snapshot is built");
     let built = files_with_suffix(&cluster.dir(1).join("snapshots"), ".snapshot")
         .pop()
-        .expect("one was built");
+        .expect("a snapshot exists");
     let bytes = fs::read(&built).expect("read succeeds");
     let meta = SnapshotReader::new(&bytes[..]).expect("the value is valid").meta().clone();
     let vote = Vote::new_committed(leader.status().term, 1);
@@ -66,9 +66,9 @@ async fn only_an_intact_snapshot_is_installed() {
     let half = sender.pieces().len() / 2;
 
     let cut = sender.pieces().into_iter().take(half);
-    let cut = cut.chain([Err(io::Error::other("the disk of the sender"))]);
-    sender.send(stream::iter(cut)).await.expect_err("it was cut off");
-    wait_until("nothing is left of it", || files_with_suffix(&dir, ".tmp").is_empty()).await;
+    let cut = cut.chain([Err(io::Error::other("injected read error"))]);
+    sender.send(stream::iter(cut)).await.expect_err("the upload is interrupted");
+    wait_until("the temporary file is deleted", || files_with_suffix(&dir, ".tmp").is_empty()).await;
 
     sender.bytes[5 * CHUNK_BYTES] ^= 4;
     let rejected = sender.send(stream::iter(sender.pieces())).await;
@@ -77,15 +77,15 @@ async fn only_an_intact_snapshot_is_installed() {
         "{rejected:?}"
     );
     sender.bytes[5 * CHUNK_BYTES] ^= 4;
-    wait_until("nothing is left of it", || files_with_suffix(&dir, ".tmp").is_empty()).await;
+    wait_until("the temporary file is deleted", || files_with_suffix(&dir, ".tmp").is_empty()).await;
     assert!(files_with_suffix(&dir, ".snapshot").is_empty());
 
     // An upload that stalls is superseded by the next one, and the disk never holds two.
     let stalled = stream::iter(sender.pieces().into_iter().take(half)).chain(stream::pending());
     let whole = async {
-        wait_until("the first has begun", || files_with_suffix(&dir, ".tmp").len() == 1).await;
+        wait_until("the first upload starts", || files_with_suffix(&dir, ".tmp").len() == 1).await;
         let sent = sender.send(stream::iter(sender.pieces())).await;
-        sent.expect("it is taken in")
+        sent.expect("the snapshot is installed")
     };
     let both = Box::pin(async { tokio::join!(sender.send(stalled), whole) });
     let (stalled, _) = within(20, both).await;

@@ -62,7 +62,7 @@ impl UploadBody {
 
 impl fmt::Debug for UploadBody {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Incoming").field("ended", &self.ended).finish_non_exhaustive()
+        f.debug_struct("UploadBody").field("ended", &self.ended).finish_non_exhaustive()
     }
 }
 

@@ -59,7 +59,7 @@ mod tests {
         let last = last_seen.last(1).unwrap();
         assert_eq!(last, Instant::now());
         tokio::time::advance(Duration::from_secs(5)).await;
-        assert_eq!(last_seen.last(1), Some(last), "it is silent since");
+        assert_eq!(last_seen.last(1), Some(last), "no data has arrived since");
         other.touch();
         assert_eq!(last_seen.last(1), Some(Instant::now()));
     }

@@ -21,6 +21,7 @@ pub struct MemoryKey {
 }
 
 impl MemoryKey {
+    /// Generates a random P-256 key.
     pub fn generate() -> Result<Self, SignError> {
         let key = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_ASN1_SIGNING);
         let key = key.map_err(|error| SignError(error.to_string()))?;

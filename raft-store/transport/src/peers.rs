@@ -160,6 +160,7 @@ impl fmt::Debug for Peers {
 }
 
 impl JoinConnection {
+    /// Sends a request on the `Join` channel and waits for the response.
     pub async fn call(&self, request: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
         self.connection.call(request, deadline).await
     }

@@ -44,6 +44,7 @@ impl FixedRoster {
         roster
     }
 
+    /// Adds a member with this public key, or replaces its key.
     pub fn admit(&self, node: NodeId, spki: &[u8]) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).insert(node, spki.to_vec());
     }

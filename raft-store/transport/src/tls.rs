@@ -174,7 +174,7 @@ struct ServerKeyVerifier {
 
 impl fmt::Debug for ServerKeyVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ServerKey").field("expect", &self.expect).finish_non_exhaustive()
+        f.debug_struct("ServerKeyVerifier").field("expect", &self.expect).finish_non_exhaustive()
     }
 }
 
@@ -232,7 +232,7 @@ struct ClientKeyVerifier {
 
 impl fmt::Debug for ClientKeyVerifier {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientKey").field("lane", &self.channel).finish_non_exhaustive()
+        f.debug_struct("ClientKeyVerifier").field("channel", &self.channel).finish_non_exhaustive()
     }
 }
 
@@ -315,7 +315,7 @@ struct IdentitySigner(Arc<dyn Identity>);
 
 impl fmt::Debug for IdentitySigner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SlotKey(..)")
+        f.write_str("IdentitySigner(..)")
     }
 }
 

@@ -31,6 +31,7 @@ pub struct Options {
 }
 
 impl Options {
+    /// Returns the default options for a log owned by `identity`.
     pub fn new(identity: LogOwner) -> Self {
         Self {
             identity,

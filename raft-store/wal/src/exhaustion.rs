@@ -21,7 +21,7 @@ pub(crate) fn retry_while_exhausted<T>(mut open: impl FnMut() -> io::Result<T>) 
         match open() {
             Err(error) if is_resource_exhausted(&error) => {
                 if !std::mem::replace(&mut has_warned, true) {
-                    tracing::warn!(%error, "a file can not be opened for now: waiting");
+                    tracing::warn!(%error, "cannot open a file because descriptors or memory are exhausted: retrying");
                 }
                 std::thread::sleep(RETRY_DELAY);
             }

@@ -45,6 +45,7 @@ impl FaultFiles {
         self.lock().operations
     }
 
+    /// Returns how many file operations of this kind have been attempted.
     pub fn count(&self, operation: Operation) -> u64 {
         self.lock().counts.get(&operation).copied().unwrap_or(0)
     }
@@ -137,6 +138,7 @@ impl FaultFiles {
         self.lock().names.keys().cloned().collect()
     }
 
+    /// Returns a file's current contents, including unsynced writes.
     pub fn bytes(&self, path: &Path) -> Option<Vec<u8>> {
         let disk = self.lock();
         disk.names.get(path).map(|inode| disk.inodes[*inode].bytes.clone())
@@ -339,7 +341,7 @@ impl DataFile for FaultFile {
 }
 
 fn crashed() -> io::Error {
-    io::Error::other("the machine has stopped")
+    io::Error::other("simulated crash")
 }
 
 #[cfg(test)]
@@ -353,9 +355,9 @@ mod tests {
         let file = disk.create(path).unwrap();
         file.write_all_at(&[1; 2048], 0).unwrap();
         file.sync_data().unwrap();
-        assert!(disk.after_crash(Unsynced::Lost).paths().is_empty(), "its name was not synced");
+        assert!(disk.after_crash(Unsynced::Lost).paths().is_empty(), "the directory was not synced");
         disk.sync_dir(Path::new("/other")).unwrap();
-        assert!(disk.after_crash(Unsynced::Lost).paths().is_empty(), "another directory was");
+        assert!(disk.after_crash(Unsynced::Lost).paths().is_empty(), "only another directory was synced");
         disk.sync_dir(Path::new("/d")).unwrap();
         file.write_all_at(&[2; 1024], 100).unwrap();
 
@@ -368,7 +370,7 @@ mod tests {
         disk.fail_at(disk.operations(), Failure::Io);
         assert!(file.sync_data().is_err());
         assert!(file.sync_data().is_ok());
-        assert_eq!(disk.bytes(path).unwrap()[100], 2, "still to be read");
-        assert_eq!(disk.after_crash(Unsynced::Kept).bytes(path).unwrap()[100], 1, "and lost");
+        assert_eq!(disk.bytes(path).unwrap()[100], 2, "data stays readable after a failed fsync");
+        assert_eq!(disk.after_crash(Unsynced::Kept).bytes(path).unwrap()[100], 1, "data from a failed fsync is lost in a crash");
     }
 }

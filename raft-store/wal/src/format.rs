@@ -138,7 +138,7 @@ impl<'a> Record<'a> {
 
     pub(crate) fn encode(&self, salt: u64, offset: u64, buffer: &mut Vec<u8>) {
         let start = buffer.len();
-        let length = u32::try_from(self.payload.len()).expect("payloads are bounded by the handle");
+        let length = u32::try_from(self.payload.len()).expect("`Log` limits the payload size");
         buffer.extend_from_slice(&length.to_le_bytes());
         buffer.extend_from_slice(&[0; 4]);
         buffer.extend_from_slice(&[self.kind as u8, u8::from(self.flag), 0, 0, 0, 0, 0, 0]);

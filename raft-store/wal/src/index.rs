@@ -74,7 +74,7 @@ impl EntryIndex {
             self.first = index;
             self.cached_from = index;
         }
-        debug_assert_eq!(index, self.end(), "the handle checked the order");
+        debug_assert_eq!(index, self.end(), "`Log::append` checks the order");
         self.ids += 1;
         self.slots.push_back(IndexSlot { id: self.ids, term, length, location, cached });
         self.ids
@@ -113,7 +113,7 @@ impl EntryIndex {
     /// disk yet stay.
     pub(crate) fn evict(&mut self, limit: usize) {
         while self.cached_bytes > limit && self.cached_from < self.end() {
-            let at = usize::try_from(self.cached_from - self.first).expect("it fits in memory");
+            let at = usize::try_from(self.cached_from - self.first).expect("the offset fits in usize");
             let slot = &mut self.slots[at];
             if slot.location.is_none() {
                 return;

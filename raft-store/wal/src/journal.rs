@@ -66,7 +66,7 @@ pub(crate) struct Journal {
 
 impl Journal {
     /// Creates a journal whose last segment is durable up to offset `end`. After a recovery, call
-    /// `settle` next to update the tail marker.
+    /// `finish_recovery` next to update the tail marker.
     pub(crate) fn new(
         pool: SegmentPool,
         tail: TailFile,

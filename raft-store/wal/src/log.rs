@@ -29,7 +29,7 @@ struct LogInner {
     writer: Mutex<Option<JoinHandle<Result<(), WriteError>>>>,
 }
 
-#[expect(clippy::needless_pass_by_value, reason = "options are made for one log")]
+#[expect(clippy::needless_pass_by_value, reason = "each log takes its own options")]
 impl Log {
     /// Creates an empty log in an empty or new directory. An interrupted call leaves no usable
     /// partial log.
@@ -158,7 +158,7 @@ impl Log {
                             length: slot.length,
                             place: location.clone(),
                         },
-                        (None, None) => unreachable!("only what is on disk leaves memory"),
+                        (None, None) => unreachable!("only durable entries are evicted from the cache"),
                     });
                 }
             }
@@ -228,6 +228,7 @@ impl Log {
         done(outcome);
     }
 
+    /// Returns the write counters and the current number of segments.
     pub fn stats(&self) -> Stats {
         self.0.shared.lock().stats
     }
@@ -331,7 +332,7 @@ fn load(location: &EntryLocation, length: usize) -> io::Result<Option<Entry>> {
 
 fn clamp(range: (Bound<u64>, Bound<u64>), index: &EntryIndex) -> RangeInclusive<u64> {
     // An empty range; `RangeInclusive` has no other way to express it.
-    #[expect(clippy::reversed_empty_ranges, reason = "it is meant to be empty")]
+    #[expect(clippy::reversed_empty_ranges, reason = "the range is intentionally empty")]
     let nothing = 1..=0;
     let (Some(first), Some((last, _))) = (index.first(), index.last()) else { return nothing };
     let start = match range.0 {

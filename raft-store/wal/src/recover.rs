@@ -308,7 +308,7 @@ impl<'a> LogReplay<'a> {
                 self.metadata.last = Some((index, term));
                 let location = EntryLocation { segment: Arc::clone(segment), offset };
                 self.index.push_durable(index, term, payload.len(), location);
-                let live = self.live.back_mut().expect("the segment being read is in it");
+                let live = self.live.back_mut().expect("the current segment was just added");
                 live.highest = live.highest.max(Some(index));
             }
             RecordKind::Vote => {

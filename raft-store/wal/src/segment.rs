@@ -175,7 +175,7 @@ impl SegmentPool {
             let file = self.files.create(&path)?;
             self.filling = Some((SpareFile { path, file, fresh: true }, 0));
         }
-        let (spare, filled) = self.filling.as_mut().expect("it was just made");
+        let (spare, filled) = self.filling.as_mut().expect("the spare file was just created");
         let upto = (*filled + chunk).min(self.segment_bytes);
         write_zeros(spare.file.as_ref(), *filled, upto)?;
         if sync {
@@ -195,10 +195,10 @@ impl SegmentPool {
 }
 
 fn write_zeros(file: &dyn DataFile, from: u64, upto: u64) -> io::Result<()> {
-    let zeros = vec![0; usize::try_from((upto - from).min(ZEROS_BYTES_MAX)).expect("a MiB fits")];
+    let zeros = vec![0; usize::try_from((upto - from).min(ZEROS_BYTES_MAX)).expect("the chunk size fits in usize")];
     let mut at = from;
     while at < upto {
-        let count = usize::try_from((upto - at).min(zeros.len() as u64)).expect("a MiB fits");
+        let count = usize::try_from((upto - at).min(zeros.len() as u64)).expect("the chunk size fits in usize");
         file.write_all_at(&zeros[..count], at)?;
         at += count as u64;
     }

@@ -139,7 +139,7 @@ async fn start(
     let again = image.after(ours, sleds, root.path());
     again.files.crash_at(Random(seed).below(disk.files.operations()));
     let stopped = checked.check(&config_of(&again, root.path())).await;
-    ensure(stopped.is_err(), || "it did not stop in its recovery".into())?;
+    ensure(stopped.is_err(), || "recovery did not hit the injected crash".into())?;
     let image = again.image();
     let root = scratch();
     let disk = image.after(Unsynced::Torn(seed), Unsynced::Kept, root.path());
@@ -153,7 +153,7 @@ async fn start(
 fn is_absent(config: &Config) -> Result<bool, String> {
     match recovery::open(config, &FatalSignal::new(), &recovery::no_peers) {
         Err(OpenError::Absent(_)) => {}
-        Err(error) => return Err(format!("a replica that is half there: {error}")),
+        Err(error) => return Err(format!("the replica is partly created: {error}")),
         Ok(opened) => {
             NodeStorage::new(opened, config).abandon();
             return Ok(false);
@@ -164,7 +164,7 @@ fn is_absent(config: &Config) -> Result<bool, String> {
         let node = NodeStorage::new(made, config);
         let fresh = node.store.meta().applied.is_none() && node.wal.state().vote.is_none();
         node.abandon();
-        ensure(fresh, || "it was made over another one".into())?;
+        ensure(fresh, || "the new replica inherited old data".into())?;
     }
     Ok(true)
 }
@@ -182,7 +182,7 @@ fn crash_during_rebuild_is_not_a_second_corruption() {
         let disk = SimulatedDisk::new(root.path());
         let mut run = HistoryRunner::new(&reference, config(&disk, root.path(), hour));
         run.run_all(&history(0)).await;
-        run.node.take().expect("it ran to its end").close().await.expect("it is closed");
+        run.node.take().expect("the workload completed").close().await.expect("the storage is closed");
         let image = disk.image();
         let checked = CrashChecker {
             reference: &reference,
@@ -201,7 +201,7 @@ fn crash_during_rebuild_is_not_a_second_corruption() {
             disk.files.crash_at(crash);
             let stopped = checked.check(&config(&disk, root.path(), hour)).await;
             if !disk.files.has_crashed() {
-                assert!(stopped.expect("it is rebuilt").quarantined.is_some());
+                assert!(stopped.expect("the state is rebuilt").quarantined.is_some());
                 break;
             }
             let left = disk.image();
@@ -237,14 +237,14 @@ fn a_crash_while_a_replica_is_seeded_leaves_all_of_it_or_none() {
         let seeded = crate::seed_replica(&config(&disk, root.path(), hour), at, &records, &changes);
         if right.is_none() {
             // The first run is not interrupted. Its result is the expected one.
-            right = Some(seeded.expect("it is seeded"));
+            right = Some(seeded.expect("the replica is seeded"));
             continue;
         }
         if !disk.files.has_crashed() {
             assert_eq!(seeded.ok(), right);
             break;
         }
-        assert!(seeded.is_err(), "it went on after a crash at {crash}");
+        assert!(seeded.is_err(), "seeding succeeded despite a crash at {crash}");
         let image = disk.image();
         for (ours, sleds) in crash_outcomes(crash) {
             let root = scratch();
@@ -291,7 +291,7 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
         let operations = disk.files.operations();
         points.extend(
             (seed % stride..operations)
-                .step_by(usize::try_from(stride).expect("it is small"))
+                .step_by(usize::try_from(stride).expect("the stride fits in usize"))
                 .map(|at| (seed, at)),
         );
     }
@@ -303,7 +303,7 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
         let runtime = runtime();
         let mut tally = Tally::default();
         while let Some((seed, crash)) =
-            points.get(usize::try_from(next.fetch_add(1, Ordering::Relaxed)).expect("few"))
+            points.get(usize::try_from(next.fetch_add(1, Ordering::Relaxed)).expect("the count fits in usize"))
         {
             tally.add(runtime.block_on(crash_at(&reference, *seed, *crash)));
         }
@@ -329,19 +329,19 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
     println!("FIGURE starts on torn files of sled's = {}", tally.torn);
     println!("FIGURE states rebuilt = {}", tally.quarantined);
     println!("FIGURE torn tails trimmed = {}", tally.trimmed);
-    println!("FIGURE losses or refusals = {}", tally.failures.len());
+    println!("FIGURE data losses or failed starts = {}", tally.failures.len());
     assert!(tally.failures.is_empty(), "{}", tally.failures.join("\n"));
     let meant = points.len() as u64;
     assert!(crashes * 10 >= meant * 9, "{crashes} of {meant}");
-    assert!(only.is_some() || (tally.torn > 0 && tally.absent > 0), "the sweep is blind");
+    assert!(only.is_some() || (tally.torn > 0 && tally.absent > 0), "no crash left torn files, or none interrupted creation");
 }
 
 /// How the crash test detects a deliberately skipped fsync.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum SkippedSyncEffect {
-    /// Acknowledged data is lost, or the replica fails to start.
+    /// Skipping the fsync loses acknowledged data, or makes the replica fail to start.
     Loss,
-    /// The state is rebuilt, and nothing is lost.
+    /// Skipping the fsync forces a rebuild of the state after the crash, but loses no data.
     Rebuild,
 }
 

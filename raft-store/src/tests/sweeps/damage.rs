@@ -178,6 +178,6 @@ fn report(results: &CaseResults) {
     println!("FIGURE repaired = {}", all.repaired);
     println!("FIGURE refused = {}", all.refused);
     println!("FIGURE silently wrong = {}", all.wrong);
-    println!("FIGURE took part with less than was promised = {}", all.forgot);
+    println!("FIGURE rejoined after losing a vote or an entry = {}", all.forgot);
     println!("FIGURE hung = {}", all.hung);
 }

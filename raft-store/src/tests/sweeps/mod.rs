@@ -1,6 +1,6 @@
 //! Exhaustive tests that try every crash point and every kind of file corruption.
 //!
-//! `cargo test` runs a sample. `cargo xtask prove crash-sweep` and `damage-sweep` run all cases.
+//! `cargo test` runs a sample. `cargo xtask measure crash-sweep` and `damage-sweep` run all cases.
 
 mod crash;
 mod damage;

@@ -65,7 +65,7 @@ impl ConnectionPool {
         };
         let outcome = timeout_at(deadline, pending.wait_for(Option::is_some)).await;
         match outcome.map_err(|_| NotSent::Deadline)? {
-            Ok(outcome) => outcome.clone().expect("waited for some"),
+            Ok(outcome) => outcome.clone().expect("the connection attempt has a result"),
             Err(_) => Err(NotSent::Closed),
         }
     }

@@ -30,7 +30,7 @@ async fn peers_authenticate_each_other() {
     }
     let rejected = pair.call(Channel::Raft, "refuse").await;
     assert!(
-        matches!(&rejected, Err(CallError::Rejected(PeerRejection::Denied(why))) if why == "told to"),
+        matches!(&rejected, Err(CallError::Rejected(PeerRejection::Denied(why))) if why == "scripted failure"),
         "{rejected:?}"
     );
     let channel = pair.call(Channel::Snapshot, "who").await;
@@ -101,7 +101,7 @@ async fn non_member_may_only_join() {
         (connection, client.connect_for_join(&pair.server.address, deadline).await.unwrap());
     assert!(
         first.call("who".into(), deadline).await.is_err(),
-        "one at a time, and the older one goes"
+        "the older non-member connection must be evicted"
     );
 
     // Once the peer becomes a member, its existing connection is treated as a member's.

@@ -107,7 +107,7 @@ async fn many_callers_share_a_connection() {
                 // write.
                 let request = format!("{caller}/{round}").repeat(1 + caller % 3 * 1000);
                 let response = pair.call(Channel::Raft, request.clone()).await.unwrap();
-                assert!(response == request, "caller {caller} got another's answer");
+                assert!(response == request, "caller {caller} got the wrong response");
             }
         }
     });
@@ -195,7 +195,7 @@ async fn channels_do_not_block_each_other() {
     let chunks = stream::repeat_with(|| Ok(Bytes::from_static(&CHUNK)));
     let upload = pair.client.send(SERVER, &pair.server.address, "".into(), chunks, UPLOAD_TIMEOUTS);
     tokio::select! {
-        outcome = upload => panic!("nobody reads it: {outcome:?}"),
+        outcome = upload => panic!("the unread upload must not finish: {outcome:?}"),
         () = async {
             for _ in 0..100 {
                 promptly(pair.call(Channel::Raft, "hello")).await.unwrap();

@@ -34,7 +34,7 @@ impl Identity for RemovableIdentity {
 
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, SignError> {
         if self.is_unavailable.load(SeqCst) {
-            return Err(SignError("it is away".into()));
+            return Err(SignError("the HSM is unavailable".into()));
         }
         self.key.sign(message)
     }

@@ -56,8 +56,8 @@ impl Service for ScriptedService {
             match &request[..] {
                 b"who" => Ok(format!("{from:?}").into()),
                 b"hang" => pending().await,
-                b"panic" => panic!("told to"),
-                b"refuse" => Err(PeerRejection::Denied("told to".into())),
+                b"panic" => panic!("scripted failure"),
+                b"refuse" => Err(PeerRejection::Denied("scripted failure".into())),
                 b"wait" => {
                     self.gate.acquire().await.expect("never closed").forget();
                     Ok(request)
@@ -76,7 +76,7 @@ impl Service for ScriptedService {
     ) -> BoxFuture<'_, Result<Bytes, PeerRejection>> {
         async move {
             if header == "refuse" {
-                return Err(PeerRejection::Invalid("told to".into()));
+                return Err(PeerRejection::Invalid("scripted failure".into()));
             }
             let mut bytes = 0;
             let outcome = loop {
@@ -251,7 +251,7 @@ pub(super) async fn until(mut condition: impl FnMut() -> bool) {
 
 /// Awaits a future that should complete promptly, and fails the test on timeout.
 pub(super) async fn promptly<T>(what: impl Future<Output = T>) -> T {
-    timeout(TEST_TIMEOUT / 4, what).await.expect("it was to happen at once")
+    timeout(TEST_TIMEOUT / 4, what).await.expect("the future did not complete promptly")
 }
 
 /// Starts a server that completes the TLS handshake, optionally sends a `Welcome` frame, and then

@@ -42,7 +42,7 @@ async fn an_upload_goes_as_fast_as_it_is_read() {
             }
         }
     };
-    assert!(promptly(still).await < CHUNKS, "all of it left, though nobody read");
+    assert!(promptly(still).await < CHUNKS, "the upload was sent without backpressure");
 
     pair.server.service.gate.add_permits(CHUNKS * 3);
     assert_eq!(promptly(upload).await.unwrap().unwrap(), (CHUNKS * CHUNK.len()).to_string());
@@ -58,7 +58,7 @@ async fn an_upload_that_breaks_off_never_looks_whole() {
 
     let vanishing = stream::iter([first()]).chain(stream::pending());
     let send = pair.client.send(SERVER, &address, "".into(), vanishing, UPLOAD_TIMEOUTS);
-    timeout(Duration::from_millis(500), send).await.expect_err("it never ends");
+    timeout(Duration::from_millis(500), send).await.expect_err("the stalled upload times out");
     let seen = promptly(pair.server.uploads.recv()).await.unwrap();
     assert!(matches!(seen, Err(UploadAborted::Disconnected(_))), "{seen:?}");
 

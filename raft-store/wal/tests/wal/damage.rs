@@ -85,7 +85,7 @@ fn damage_to_a_log_at_rest_is_refused_or_harmless() {
         match try_open(image, what) {
             Some(found) => {
                 assert_eq!(found, whole, "{what}");
-                assert!(!(segment && what.contains("cut")), "{what}: a cut is seen");
+                assert!(!(segment && what.contains("cut")), "{what}: truncation went undetected");
                 intact += 1;
             }
             None => refused += 1,

@@ -105,7 +105,7 @@ impl RunRecord {
     }
 
     fn check(&self, found: &LogModel, recovered: &RecoveredLog, replay: &str) {
-        assert!(self.outcomes().contains(found), "{replay}: lost or made up\n{found:?}");
+        assert!(self.outcomes().contains(found), "{replay}: missing or unexpected data\n{found:?}");
         assert!(self.may_be_committed(recovered.committed.as_ref()), "{replay}: committed");
     }
 }
@@ -129,7 +129,7 @@ fn a_crash_at_every_operation_loses_nothing_acknowledged() {
             }
         }
     }
-    assert!(trimmed > 100, "torn tails were met: {trimmed}");
+    assert!(trimmed > 100, "too few torn tails: {trimmed}");
 }
 
 /// Checks that the log recovers correctly from a crashed disk. Returns whether a torn tail was

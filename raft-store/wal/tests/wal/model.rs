@@ -46,7 +46,7 @@ impl LogModel {
 
     pub(crate) fn of(log: &Log) -> Self {
         let state = log.state();
-        let entries = log.read(..).expect("what is there can be read");
+        let entries = log.read(..).expect("read succeeds");
         assert_eq!(state.first, entries.first().map(|entry| entry.index));
         let last = entries.last().map(|entry| (entry.index, entry.term));
         let purged = state.purged.as_ref().map(|purged| (purged.index, purged.term));
@@ -158,5 +158,5 @@ pub(crate) fn request(log: &Log, change: Change, number: usize, outcomes: &mpsc:
 pub(crate) fn write_and_wait(log: &Log, change: Change) {
     let (sender, outcomes) = mpsc::channel();
     request(log, change, 0, &sender);
-    outcomes.recv().expect("done is called").1.expect("it succeeds");
+    outcomes.recv().expect("done is called").1.expect("write succeeds");
 }

@@ -126,12 +126,12 @@ fn marked(disk: &FaultFiles, index: u64) -> bool {
 fn segments_are_recycled_and_readers_do_not_notice() {
     let disk = FaultFiles::new();
     let log = Log::create(&dir(), options(&disk, HOUR)).unwrap();
-    #[expect(clippy::disallowed_methods, reason = "it is joined")]
+    #[expect(clippy::disallowed_methods, reason = "the thread is joined below")]
     let reader = std::thread::spawn({
         let log = log.clone();
         move || {
             loop {
-                let entries = log.read(..).expect("purged is not damaged");
+                let entries = log.read(..).expect("a concurrent purge is not reported as corruption");
                 for pair in entries.windows(2) {
                     assert_eq!(pair[0].index + 1, pair[1].index);
                 }

@@ -60,10 +60,10 @@ impl CrashChecker<'_> {
         helper.get_initial_state().await.map_err(text)?;
         let applied = self.check_consistency(node, purged)?;
         let committed = node.log.read_committed().await.map_err(text)?;
-        ensure(applied >= index_of(committed.as_ref()), || "it applied too little".into())?;
+        ensure(applied >= index_of(committed.as_ref()), || "committed entries were not applied".into())?;
         let last = node.log.get_log_state().await.map_err(text)?.last_log_id;
         ensure(applied <= index_of(last.as_ref()), || {
-            format!("the state stands at {applied}, the log ends at {last:?}")
+            format!("the state is at index {applied}, but the log ends at {last:?}")
         })
     }
 
@@ -80,7 +80,7 @@ impl CrashChecker<'_> {
                 let (_, number) = entries.get(&index).filter(|(known, _)| *known == term)?;
                 (read == entry(index, term, *number)).then_some(*number)
             });
-            let number = number.ok_or_else(|| format!("entry {index} was made up"))?;
+            let number = number.ok_or_else(|| format!("entry {index} was never written"))?;
             found.insert(index, (term, number));
         }
         Ok(found)
@@ -103,7 +103,7 @@ impl CrashChecker<'_> {
         // The membership entry at index 0 changes no record.
         let expected = self.reference.digests[usize::try_from(applied).map_err(text)?];
         ensure(state_meta.digest.to_bytes() == expected, || {
-            format!("the state at {applied} is another than it was")
+            format!("the state at index {applied} differs from the reference run")
         })?;
         let files = crate::AuditFiles(node.store.clone());
         for (index, expected) in (FIRST_AUDITED_INDEX..=applied).zip(&self.reference.leaves) {
@@ -116,7 +116,7 @@ impl CrashChecker<'_> {
         ensure(newest >= purged, || {
             format!("the log begins at {purged}, the newest snapshot is of {newest}")
         })?;
-        ensure(newest < committed.max(1), || format!("a snapshot of {newest}"))?;
+        ensure(newest < committed.max(1), || format!("the snapshot at index {newest} includes uncommitted entries"))?;
         Ok(applied)
     }
 }

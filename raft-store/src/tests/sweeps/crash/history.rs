@@ -158,10 +158,10 @@ impl<'a> HistoryRunner<'a> {
                 *node = Some(NodeStorage::new(made, &self.config));
             }
             (Step::Reopen, node) => {
-                node.take().ok_or("it is closed")?.close().await?;
+                node.take().ok_or("the storage is closed")?.close().await?;
                 *node = Some(open(&self.config)?);
             }
-            (_, None) => return Err("it is closed".into()),
+            (_, None) => return Err("the storage is closed".into()),
             (Step::Append(count), Some(_)) => return self.append(count).await,
             (Step::Uncommitted(count), Some(node)) => {
                 let between = term(model.committed) - 1;
@@ -204,7 +204,7 @@ impl<'a> HistoryRunner<'a> {
     }
 
     pub(super) async fn append(&mut self, count: u64) -> Result<(), String> {
-        let (model, node) = (&mut self.requested, self.node.as_mut().ok_or("it is closed")?);
+        let (model, node) = (&mut self.requested, self.node.as_mut().ok_or("the storage is closed")?);
         if model.next() + count > ENTRIES_MAX || model.next() > model.committed {
             return Ok(());
         }
@@ -220,7 +220,7 @@ impl<'a> HistoryRunner<'a> {
     }
 
     pub(super) async fn install(&mut self) -> Result<(), String> {
-        let (model, node) = (&mut self.requested, self.node.as_mut().ok_or("it is closed")?);
+        let (model, node) = (&mut self.requested, self.node.as_mut().ok_or("the storage is closed")?);
         let Some((index, (meta, bytes))) =
             self.reference.leader_snapshots.range(model.next()..).next()
         else {

@@ -85,7 +85,7 @@ impl NodeStorage {
             Arc::default(),
             Arc::new(
                 DiskBudget::new(&config.dir, Arc::clone(&config.space), 0)
-                    .expect("there is a disk"),
+                    .expect("free space is measured"),
             ),
             config.format_max,
         );

@@ -26,14 +26,14 @@ impl ReferenceRun {
         let disk = SimulatedDisk::new(root.path());
         let config = config(&disk, root.path(), Duration::from_hours(1));
         let mut node = NodeStorage::new(
-            recovery::create(&config, &FatalSignal::new()).expect("it is created"),
+            recovery::create(&config, &FatalSignal::new()).expect("creation succeeds"),
             &config,
         );
         let mut digests = Vec::new();
         let mut leader_snapshots = BTreeMap::new();
         for index in 0..ENTRIES_MAX {
-            node.append(vec![(index, term(index), index)]).await.expect("it is appended");
-            node.apply(index..=index).await.expect("it is applied");
+            node.append(vec![(index, term(index), index)]).await.expect("the entry is appended");
+            node.apply(index..=index).await.expect("the entry is applied");
             digests.push(node.store.meta().digest.to_bytes());
             if index > 0 && index.is_multiple_of(LEADER_SNAPSHOT_EVERY) {
                 let mut builder = node.machine.get_snapshot_builder().await;
@@ -45,7 +45,7 @@ impl ReferenceRun {
         }
         let files = crate::AuditFiles(node.store.clone());
         let leaves =
-            files.retained_range().map(|index| files.leaf(index).expect("it has all")).collect();
+            files.retained_range().map(|index| files.leaf(index).expect("the node has all entries")).collect();
         Self { digests, leaves, leader_snapshots }
     }
 }

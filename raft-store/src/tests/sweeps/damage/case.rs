@@ -44,7 +44,7 @@ pub(super) enum Verdict {
 /// untested.
 pub(super) fn kind(path: &Path) -> &'static str {
     let (name, text) = (path.file_name().unwrap_or_default(), path.to_string_lossy());
-    let name = name.to_str().expect("our names are plain");
+    let name = name.to_str().expect("file names are UTF-8");
     match name {
         "LOCK" => "lock",
         "node.json" => "identity",

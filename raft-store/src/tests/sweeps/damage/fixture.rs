@@ -44,11 +44,11 @@ impl LogContents {
         let options = wal::Options { segment_bytes: SEGMENT, ..wal::Options::new(identity) };
         let (log, found) = wal::Log::open(scratch, options).ok()?;
         let vote: Option<crate::types::Vote> =
-            found.vote.map(|vote| crate::storage::codec::decode(&vote).expect("it is a vote"));
+            found.vote.map(|vote| crate::storage::codec::decode(&vote).expect("the vote decodes"));
         let first = found.purged.map_or(0, |purged| purged.index + 1);
         let last = found.last.map_or(0, |(last, _)| last);
-        let entries = log.read(first..=last).expect("it was read when it was opened");
-        log.close().expect("it closes");
+        let entries = log.read(first..=last).expect("the log was verified when it was opened");
+        log.close().expect("the log closes");
         let entries = entries.into_iter().map(|entry| (entry.index, entry)).collect();
         Some(Self { vote: vote.map_or(0, |vote| vote.leader_id().term), entries, last })
     }
@@ -124,24 +124,24 @@ impl CorruptionFixture {
         }
         let (mut next, keys) = (1, size("SWEEP_KEYS", 300));
         write(&replicas[0], &mut next, keys, 0).await;
-        wait_until("it has applied all", || caught_up(&replicas[2], &replicas[0])).await;
+        wait_until("the node catches up", || caught_up(&replicas[2], &replicas[0])).await;
         drop(replicas);
         within(20, cluster.stop(VICTIM)).await;
         let older = cluster.dir(VICTIM).with_extension("older");
         copy(&cluster.dir(VICTIM), &older);
         let victim = cluster.open(VICTIM).await.expect("the node restarts").0;
 
-        // Move on from the older copy: cast new votes, build new snapshots, and purge the log past
-        // the copy's state.
+        // Make the saved copy of the member's directory stale: cast new votes, build new snapshots,
+        // and purge the log past the copy's state.
         let (first, second) = (cluster.replica(1), cluster.replica(2));
         first.transfer_leader(NodeId(2), test_deadline()).await.expect("leadership is transferred");
-        wait_until("the second leads", || second.status().role == Role::Leader).await;
-        second.transfer_leader(NodeId(1), test_deadline()).await.expect("and back");
-        wait_until("the first leads", || first.status().role == Role::Leader).await;
+        wait_until("node 2 is leader", || second.status().role == Role::Leader).await;
+        second.transfer_leader(NodeId(1), test_deadline()).await.expect("leadership is transferred back");
+        wait_until("node 1 is leader", || first.status().role == Role::Leader).await;
         let purged = first.status().applied_index;
         write(&first, &mut next, keys / 2, purged).await;
-        wait_until("it has applied all", || caught_up(&victim, &first)).await;
-        wait_until("it has purged as well", || victim.status().purged_index > purged).await;
+        wait_until("the node catches up", || caught_up(&victim, &first)).await;
+        wait_until("the node purges its log", || victim.status().purged_index > purged).await;
         // If the member caught up by snapshot, it lacks some audit leaves. Fill them in first.
         leaves::verify_and_repair(&victim.audit(), &first.audit()).expect("nothing is damaged yet");
         victim.audit().write_sidecar(0, leaves::SIDECAR).expect("write succeeds");
@@ -235,7 +235,7 @@ impl CorruptionFixture {
                 fs::remove_dir_all(&path).expect("removal succeeds");
                 copy(&older, &path);
             }
-            CorruptionKind::OlderCopy => drop(fs::copy(&older, &path).expect("it copies")),
+            CorruptionKind::OlderCopy => drop(fs::copy(&older, &path).expect("copy succeeds")),
         }
     }
 
@@ -294,7 +294,7 @@ impl CorruptionFixture {
             return Verdict::LostPromise;
         }
         let verdict = self.check_rejoin(victim, report).await;
-        if verdict == Verdict::Intact { Verdict::Repaired("after a doubt".into()) } else { verdict }
+        if verdict == Verdict::Intact { Verdict::Repaired("resynced after fencing".into()) } else { verdict }
     }
 
     pub(super) async fn check_rejoin(&self, victim: &Replica, report: &RecoveryReport) -> Verdict {
@@ -325,7 +325,7 @@ impl CorruptionFixture {
                 Verdict::Repaired(format!("state {:?}", report.path))
             }
             Some(None) if move_to_quarantine(".snapshot") => {
-                Verdict::Repaired("snapshot put away".into())
+                Verdict::Repaired("snapshot quarantined".into())
             }
             Some(None) if report.trimmed_log_bytes > 0 => Verdict::Repaired("log trimmed".into()),
             Some(None) if had_holes => Verdict::Repaired("leaves fetched".into()),
@@ -349,7 +349,7 @@ impl CorruptionFixture {
                 } else if found != right {
                     let other = found.iter().zip(&right).position(|(found, right)| found != right);
                     let (count, of) = (found.len(), right.len());
-                    Some(format!("{count} of {of} records, another one at {other:?}"))
+                    Some(format!("{count} of {of} records, first difference at {other:?}"))
                 } else {
                     None
                 });

@@ -2,7 +2,7 @@
 
 use crate::{AuditFiles, LeafBatch};
 
-pub(super) const SIDECAR: &[u8] = b"what a search knows of the first segment";
+pub(super) const SIDECAR: &[u8] = b"search index of the first segment";
 
 /// Checks that each audit leaf is either correct or reported as missing, then copies the missing
 /// ones from the leader. Returns whether any were missing.
