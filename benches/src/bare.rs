@@ -112,7 +112,9 @@ pub async fn serve() {
 
 fn tls(certificate: &str, key: &str) -> Arc<ServerConfig> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
-    let chain = vec![CertificateDer::from_pem_slice(certificate.as_bytes()).expect("the generated PEM is valid")];
+    let chain = vec![
+        CertificateDer::from_pem_slice(certificate.as_bytes()).expect("the generated PEM is valid"),
+    ];
     let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).expect("the generated PEM is valid");
     let config = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])

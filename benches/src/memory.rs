@@ -15,9 +15,13 @@ pub fn resident() -> (u64, u64) {
 
 /// Returns the current and peak resident memory of `process`, in MiB.
 pub fn resident_of(process: u32) -> (u64, u64) {
-    let status = fs::read_to_string(format!("/proc/{process}/status")).expect("the process is running");
+    let status =
+        fs::read_to_string(format!("/proc/{process}/status")).expect("the process is running");
     let field = |name: &str| {
-        let line = status.lines().find_map(|line| line.strip_prefix(name)).expect("the status file has the field");
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix(name))
+            .expect("the status file has the field");
         let kib = line.split_whitespace().nth(1).and_then(|kib| kib.parse::<u64>().ok());
         kib.expect("a number of KiB") / 1024
     };

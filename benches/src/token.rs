@@ -29,7 +29,8 @@ const IV_BYTES: usize = 12;
 ///
 /// Panics if the child fails.
 pub fn run_phase(home: &NodeFiles, phase: &str) -> String {
-    let mut command = Command::new(std::env::current_exe().expect("the executable's path is known"));
+    let mut command =
+        Command::new(std::env::current_exe().expect("the executable's path is known"));
     command.arg(phase).arg(&home.folder);
     if let Some(token) = &home.hsm {
         command.arg(&token.module).arg(&token.token_label);

@@ -130,7 +130,9 @@ impl ExitTrap {
     fn expect_line(&mut self, word: &str) {
         let output = self.tool.stdout.as_mut().expect("the stream is piped");
         let mut line = String::new();
-        BufReader::with_capacity(1, output).read_line(&mut line).expect("the helper's output is readable");
+        BufReader::with_capacity(1, output)
+            .read_line(&mut line)
+            .expect("the helper's output is readable");
         assert_eq!(line.trim(), word, "unexpected output from the exit trap");
     }
 }
@@ -149,7 +151,8 @@ mod tests {
         }
         let absent: Vec<u8> = planted.iter().map(|byte| byte ^ 0x80).collect();
         let nearly = [&planted[..63], &[planted[63] ^ 1]].concat();
-        let hits = search(std::process::id(), &[absent, planted, nearly]).expect("the read succeeds");
+        let hits =
+            search(std::process::id(), &[absent, planted, nearly]).expect("the read succeeds");
         let start = field.as_ptr().expose_provenance() as u64;
         let within = |hit: &&Hit| (start..start + field.len() as u64).contains(&hit.address);
         assert_eq!(hits.iter().filter(within).filter(|hit| hit.pattern == 1).count(), 3);

@@ -127,7 +127,10 @@ mod tests {
         let (one, two) = (OperatorKey::generate().unwrap(), OperatorKey::generate().unwrap());
         let operators = [one.public(), two.public()];
         let mut signed = SignedStatement::new(TOMBSTONES, b"what is gone".to_vec());
-        assert!(signed.verify(TOMBSTONES, &operators, 0).is_err(), "an unsigned statement must fail");
+        assert!(
+            signed.verify(TOMBSTONES, &operators, 0).is_err(),
+            "an unsigned statement must fail"
+        );
         signed.sign(&one);
         let text = signed.to_text();
         let again = SignedStatement::parse(&text).unwrap();

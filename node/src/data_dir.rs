@@ -214,7 +214,9 @@ impl DataDir {
     pub(crate) fn free_replica(&self, node: NodeId) -> String {
         let numbered = (2..).map(|again| format!("{REPLICA}-{node}-{again}"));
         let mut names = [REPLICA.into(), format!("{REPLICA}-{node}")].into_iter().chain(numbered);
-        names.find(|name| !self.path.join(name).exists()).expect("the sequence of names is infinite")
+        names
+            .find(|name| !self.path.join(name).exists())
+            .expect("the sequence of names is infinite")
     }
 
     /// Returns the paths where the cluster-issued certificate and its key are stored.
@@ -329,6 +331,10 @@ mod tests {
         fs::create_dir(&other).unwrap();
         fs::write(other.join("thesis.tex"), "x").unwrap();
         assert!(matches!(DataDir::lock(&other), Err(DataDirError::NotOurs(_))));
-        assert_eq!(fs::read_dir(&other).unwrap().count(), 1, "a rejected directory must stay unchanged");
+        assert_eq!(
+            fs::read_dir(&other).unwrap().count(),
+            1,
+            "a rejected directory must stay unchanged"
+        );
     }
 }

@@ -126,7 +126,10 @@ mod tests {
         for (path, command) in commands(&program(), "") {
             let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
             for example in text.lines().filter_map(|line| line.strip_prefix("  ")) {
-                assert!(example.starts_with(&path), "the example `{example}` must start with `{path}`");
+                assert!(
+                    example.starts_with(&path),
+                    "the example `{example}` must start with `{path}`"
+                );
                 let typed = example.split_whitespace();
                 let typed = typed.take_while(|word| !["<", ">", "|"].contains(word));
                 if let Err(error) = program().try_get_matches_from(typed) {

@@ -296,7 +296,9 @@ impl RecoveredReplica {
 
 impl std::fmt::Debug for RecoveredReplica {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("RecoveredReplica").field("report", &self.opened.report).finish_non_exhaustive()
+        f.debug_struct("RecoveredReplica")
+            .field("report", &self.opened.report)
+            .finish_non_exhaustive()
     }
 }
 

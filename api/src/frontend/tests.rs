@@ -299,7 +299,11 @@ async fn unauthenticated_bodies_share_a_memory_budget() {
     }
     let response = held.join_next().await.unwrap().unwrap();
     assert!(response.is(429, "rate_limited"), "{response:?}");
-    assert_eq!(nodes.call(1, CHANGE).await.status, 200, "authenticated callers must still be served");
+    assert_eq!(
+        nodes.call(1, CHANGE).await.status,
+        200,
+        "authenticated callers must still be served"
+    );
     held.shutdown().await;
 }
 

@@ -110,7 +110,8 @@ impl Reply {
     }
 
     pub(crate) fn problem(problem: &wire::Problem, retry_after: Option<u32>) -> Self {
-        let status = StatusCode::from_u16(problem.status).expect("a problem has a valid HTTP status");
+        let status =
+            StatusCode::from_u16(problem.status).expect("a problem has a valid HTTP status");
         let body = serde_json::to_vec(problem).expect("a problem is serializable");
         Self { is_problem: true, retry_after, ..Self::new(status, body.into()) }
     }

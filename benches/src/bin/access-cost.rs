@@ -164,7 +164,8 @@ impl BenchCluster {
     async fn assert_that_policies_decide(&self, aad: AadCondition) {
         let first = self.admin.with_token(&self.tokens[0]).expect("the token is well formed");
         let encrypt = async |key: &str, aad: &str| {
-            let request = client::Request::usage(path(key)).json(&body(aad)).expect("the body serializes");
+            let request =
+                client::Request::usage(path(key)).json(&body(aad)).expect("the body serializes");
             first.send(request).await.expect("the node responds")
         };
         assert_eq!(encrypt("k1", "t0/1").await.status, 403, "the key of another team");
@@ -177,7 +178,8 @@ impl BenchCluster {
         self.put_permit(0, "127.9.0.0/16", aad).await;
         assert_eq!(encrypt("k0", "t0/1").await.status, 403, "another source");
         self.put_permit(0, LOOPBACK, aad).await;
-        let leaf = encrypt("k0", "t0/1").await.head().leaf.expect("the encryption has an audit leaf");
+        let leaf =
+            encrypt("k0", "t0/1").await.head().leaf.expect("the encryption has an audit leaf");
         let entry = self.admin.audit_entry(leaf).await.expect("the audit record exists");
         assert_eq!(entry.policies, ["permit-0"]);
     }

@@ -82,8 +82,7 @@ async fn cost_of_a_dead_webhook() -> ThresholdResult {
     let refusing = tokio::net::TcpSocket::new_v4().expect("a socket");
     refusing.bind(([127, 0, 0, 1], 0).into()).expect("a port");
     for address in [silent.local_addr(), refusing.local_addr()] {
-        let options =
-            json!({"url": format!("http://{}", address.expect("the socket is bound")), "secret": "s"});
+        let options = json!({"url": format!("http://{}", address.expect("the socket is bound")), "secret": "s"});
         let _: Value = target(&with)
             .post_json("/v1/audit/sinks", &json!({"kind": "webhook", "options": options}))
             .await;

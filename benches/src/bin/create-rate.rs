@@ -105,7 +105,10 @@ async fn main() {
     check(&ours, leader, keys).await;
     assert_eq!(etcd.count().await, puts, "etcd's key count differs from the acknowledged puts");
 
-    println!("FIGURE slots = {}", ours.direct(leader).health().await.expect("the node responds").hsm.kind);
+    println!(
+        "FIGURE slots = {}",
+        ours.direct(leader).health().await.expect("the node responds").hsm.kind
+    );
     println!("FIGURE etcd = {}, {bytes} bytes a put, TLS for clients and peers", etcd.version());
     println!(
         "FIGURE clients = {connections}, one TLS 1.3 connection each, HTTP/2 to the leader \
@@ -164,9 +167,11 @@ async fn check(cluster: &DevCluster, leader: usize, acknowledged: u64) {
             aad: aad(),
             ..Encrypt::default()
         };
-        let Ciphertext { ciphertext, .. } = client.encrypt(&key.name, &item).await.expect("encryption succeeds");
+        let Ciphertext { ciphertext, .. } =
+            client.encrypt(&key.name, &item).await.expect("encryption succeeds");
         let back = Decrypt { ciphertext, aad: aad(), ..Decrypt::default() };
-        let Plaintext { plaintext, .. } = client.decrypt(&key.name, &back).await.expect("decryption succeeds");
+        let Plaintext { plaintext, .. } =
+            client.decrypt(&key.name, &back).await.expect("decryption succeeds");
         plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; 64], "wrong plaintext"));
     }
 }

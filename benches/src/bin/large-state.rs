@@ -362,7 +362,8 @@ async fn lead(discovery: &PeerDiscovery, sizes: &Sizes) {
     commit_command(&node, tick(next(&numbers))).await;
     let last = node.replica.status().applied_index;
     await_match(&node, learner, last).await;
-    let digest = serde_json::to_string(&node.replica.status().state_digest).expect("the digest serializes");
+    let digest =
+        serde_json::to_string(&node.replica.status().state_digest).expect("the digest serializes");
     std::fs::write(node.dir.with_file_name("digest"), digest).expect("write succeeds");
     sleep(Duration::from_secs(1)).await;
     node.replica.remove(learner, long_deadline()).await.expect("the member is removed");
@@ -384,7 +385,8 @@ async fn learn(discovery: &PeerDiscovery, dir: &Path, sizes: &Sizes) {
     discovery.await_node(1).await;
     let deadline = long_deadline();
     loop {
-        let ours = serde_json::to_string(&node.replica.status().state_digest).expect("the digest serializes");
+        let ours = serde_json::to_string(&node.replica.status().state_digest)
+            .expect("the digest serializes");
         if std::fs::read_to_string(dir.join("digest")).is_ok_and(|digest| digest == ours) {
             break;
         }

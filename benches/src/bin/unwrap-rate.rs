@@ -53,7 +53,10 @@ async fn main() {
     println!("FIGURE keys = {keys}");
     println!("FIGURE workers = {workers}");
     println!("FIGURE C_Decrypt, raw = {:.0}/s", Spread::of(raws.into_iter()).median);
-    println!("FIGURE cold unwraps in the key service = {:.0}/s", Spread::of(ours.into_iter()).median);
+    println!(
+        "FIGURE cold unwraps in the key service = {:.0}/s",
+        Spread::of(ours.into_iter()).median
+    );
     let Spread { median, min, max, .. } = ratio;
     println!("FIGURE of raw = {median:.2} ({min:.2} to {max:.2})");
 }
@@ -121,7 +124,8 @@ async fn measure_unwrap(token: &BenchToken, workers: usize) {
             loop {
                 let key = next.fetch_add(1, Ordering::Relaxed);
                 let Some(one) = wrapped.get(key) else { return };
-                let opened = wrapping::unwrap(&slot, &bound(key), one).await.expect("the key unwraps");
+                let opened =
+                    wrapping::unwrap(&slot, &bound(key), one).await.expect("the key unwraps");
                 assert_eq!(opened.len(), 32);
             }
         });

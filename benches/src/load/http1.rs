@@ -26,7 +26,10 @@ impl Connection {
         self.response.clear();
         let body = loop {
             let read = self.stream.read_buf(&mut self.response).await;
-            assert!(read.expect("the connection is kept alive") > 0, "the server closed the connection");
+            assert!(
+                read.expect("the connection is kept alive") > 0,
+                "the server closed the connection"
+            );
             if let Some(body) = body(&self.response).filter(|body| self.response.len() >= body.end)
             {
                 break body;

@@ -13,8 +13,9 @@ pub(super) struct Connection(SendRequest<Full<Bytes>>);
 
 impl Connection {
     pub(super) async fn new(stream: TlsStream<TcpStream>) -> Self {
-        let (sender, connection) =
-            handshake(TokioExecutor::new(), TokioIo::new(stream)).await.expect("the HTTP/2 handshake succeeds");
+        let (sender, connection) = handshake(TokioExecutor::new(), TokioIo::new(stream))
+            .await
+            .expect("the HTTP/2 handshake succeeds");
         // The connection task ends when `sender` is dropped. Its errors surface on the next
         // request.
         tokio::spawn(connection);

@@ -29,7 +29,8 @@ pub(crate) fn leaf(bytes: &[u8]) -> bool {
     let read = |bytes: &[u8]| {
         let Ok(leaf) = Leaf::parse(bytes) else { return false };
         assert_eq!(LeafHeader::parse(bytes).as_ref(), Ok(&leaf.stamp));
-        serde_json::to_vec(&wire::AuditEntry::of(0, bytes, leaf, false)).expect("a parsed leaf serializes");
+        serde_json::to_vec(&wire::AuditEntry::of(0, bytes, leaf, false))
+            .expect("a parsed leaf serializes");
         true
     };
     let text = String::from_utf8_lossy(bytes);

@@ -97,7 +97,10 @@ fn planted_violations_are_caught() {
     let cases = [
         ("a lost key", vec![create.clone(), (2, 3, Describe, refused("not_found"))]),
         ("a stale read", vec![create.clone(), disable.clone(), (4, 5, Describe, ok(Enabled, 1))]),
-        ("a decrypt after a disable", vec![create.clone(), disable.clone(), (4, 5, Decrypt(1), used(1))]),
+        (
+            "a decrypt after a disable",
+            vec![create.clone(), disable.clone(), (4, 5, Decrypt(1), used(1))],
+        ),
         (
             "an encrypt rejected without reason",
             vec![create.clone(), (2, 3, Encrypt, refused("wrong_state"))],
@@ -216,7 +219,10 @@ fn faults_planted_in_histories_of_many_clients_are_caught() {
         assert_eq!(judgement.inconclusive, [""; 0], "seed {seed}");
         caught += usize::from(!judgement.violations.is_empty());
         if !revocation::check(&history).stale.is_empty() {
-            assert!(!judgement.violations.is_empty(), "seed {seed}: only the revocation checker objects");
+            assert!(
+                !judgement.violations.is_empty(),
+                "seed {seed}: only the revocation checker objects"
+            );
         }
     }
     assert!(planted >= 80 && caught * 3 >= planted, "caught {caught} of {planted}");

@@ -109,7 +109,8 @@ impl DevCluster {
     /// Starts a node that was kept down when the cluster was resumed from its archive.
     pub async fn bring_back(&mut self, node: usize) {
         let config = &self.nodes[node].config;
-        fs::rename(config.with_extension("aside"), config).expect("the configuration was moved aside");
+        fs::rename(config.with_extension("aside"), config)
+            .expect("the configuration was moved aside");
         self.restart(node).await;
     }
 

@@ -155,7 +155,8 @@ impl Container {
             plan.confined()
         );
         fs::write(&plan.exec, script).expect("written");
-        fs::set_permissions(&plan.exec, fs::Permissions::from_mode(0o755)).expect("permissions are set");
+        fs::set_permissions(&plan.exec, fs::Permissions::from_mode(0o755))
+            .expect("permissions are set");
         Self { child, init_pid: first, exec: plan.exec.clone() }
     }
 

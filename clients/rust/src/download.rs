@@ -122,7 +122,9 @@ impl Download {
                     self.received += piece.len() as u64;
                     return Ok(Some(piece));
                 }
-                Some(Err(error)) => return Err(broken(format!("the response was truncated: {error}"))),
+                Some(Err(error)) => {
+                    return Err(broken(format!("the response was truncated: {error}")));
+                }
                 None if self.length.is_some_and(|length| length != self.received) => {
                     return Err(broken(format!(
                         "the response was truncated after {} bytes",

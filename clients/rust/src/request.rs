@@ -60,9 +60,13 @@ impl Request {
     /// Creates a mutating request with a random `Idempotency-Key`.
     pub fn change(method: Method, path: impl Into<String>) -> Result<Self, Error> {
         let mut key = [0; 16];
-        #[expect(clippy::disallowed_methods, reason = "the client does not depend on the `crypto` crate")]
-        getrandom::fill(&mut key)
-            .map_err(|error| Error::Local(format!("cannot generate an idempotency key: {error}")))?;
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the client does not depend on the `crypto` crate"
+        )]
+        getrandom::fill(&mut key).map_err(|error| {
+            Error::Local(format!("cannot generate an idempotency key: {error}"))
+        })?;
         Ok(Self::new(method, path, Repeat::WithKey(hex::encode(key))))
     }
 

@@ -311,7 +311,8 @@ fn into_outcome_unknown(mut response: Response) -> Response {
     });
     problem.request_id = last.and_then(|last| last.request_id);
     response.status = StatusCode::GATEWAY_TIMEOUT;
-    response.body = Bytes::from(serde_json::to_vec(&problem).expect("a `Problem` always serializes"));
+    response.body =
+        Bytes::from(serde_json::to_vec(&problem).expect("a `Problem` always serializes"));
     response
 }
 

@@ -54,7 +54,11 @@ fn too_few_mixed_and_contradicting_shares_are_told_apart() {
     let few = |found| KitError::TooFew { needed: 2, found };
     let one = || reparse(&shares[0]);
     assert_eq!(KitPrivateKey::combine(&[one()]).unwrap_err(), few(1));
-    assert_eq!(KitPrivateKey::combine(&[one(), one()]).unwrap_err(), few(1), "duplicates count once");
+    assert_eq!(
+        KitPrivateKey::combine(&[one(), one()]).unwrap_err(),
+        few(1),
+        "duplicates count once"
+    );
     assert!(matches!(KitPrivateKey::combine(&[]), Err(KitError::TooFew { .. })));
     let mixed = KitPrivateKey::combine(&[one(), reparse(&strangers[1])]).unwrap_err();
     assert!(matches!(mixed, KitError::Mixed { .. }), "{mixed}");

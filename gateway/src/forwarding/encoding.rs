@@ -119,7 +119,11 @@ mod tests {
         assert_eq!(read, After { bytes: before.bytes.clone(), more: None });
         assert_eq!(decode::<Before>(&encode(&read)).unwrap(), before);
         let more = After { more: Some(1), ..read };
-        assert_eq!(decode::<Before>(&encode(&more)).unwrap(), before, "unknown fields must be ignored");
+        assert_eq!(
+            decode::<Before>(&encode(&more)).unwrap(),
+            before,
+            "unknown fields must be ignored"
+        );
     }
 
     #[test]

@@ -84,7 +84,11 @@ mod tests {
                 (source, is_forwarded),
                 "{peer} {reported:?}"
             );
-            assert_eq!(found.certificates.is_empty(), is_forwarded, "a proxy's certificate must be dropped");
+            assert_eq!(
+                found.certificates.is_empty(),
+                is_forwarded,
+                "a proxy's certificate must be dropped"
+            );
         }
     }
 

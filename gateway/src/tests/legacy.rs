@@ -34,7 +34,11 @@ async fn a_legacy_leader_gets_the_legacy_format_until_upgraded() {
             LegacyResponse { is_rejection: false, response: Bytes::from_static(b"done") };
         assert_eq!(result, Err(GatewayError::LegacyResponse(response)));
     }
-    assert_eq!(send(&cluster, 3, &Change {}).await, Err(GatewayError::NotServed), "no legacy encoder");
+    assert_eq!(
+        send(&cluster, 3, &Change {}).await,
+        Err(GatewayError::NotServed),
+        "no legacy encoder"
+    );
 
     // Once all nodes are upgraded, the leader rejects the legacy format.
     cluster.heal();

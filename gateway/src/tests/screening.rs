@@ -35,7 +35,11 @@ async fn only_guesses_from_the_throttled_address_are_stopped() {
     assert_eq!(cluster.barriers(), 0, "neither needs the leader");
     assert_eq!(screen(&cluster, THROTTLED, "guess").await, Err(GatewayError::TooManyFailures));
     tokio::time::advance(Duration::from_secs(1)).await;
-    assert_eq!(screen(&cluster, THROTTLED, "guess").await, Ok(()), "one guess per second is allowed");
+    assert_eq!(
+        screen(&cluster, THROTTLED, "guess").await,
+        Ok(()),
+        "one guess per second is allowed"
+    );
 }
 
 #[tokio::test(start_paused = true)]

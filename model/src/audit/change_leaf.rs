@@ -288,10 +288,7 @@ fn cluster_details(change: &ClusterChange) -> Details {
     }
 }
 
-#[expect(
-    clippy::wildcard_enum_match_arm,
-    reason = "other receipts add no audit details"
-)]
+#[expect(clippy::wildcard_enum_match_arm, reason = "other receipts add no audit details")]
 fn receipt_details(receipt: &Receipt) -> Details {
     match receipt {
         Receipt::Token(token) => vec![("token", text(token.id))],

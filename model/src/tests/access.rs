@@ -17,7 +17,10 @@ pub(super) fn check(records: &Map) {
     if view::access(records).unwrap().is_none() {
         let is_allowed =
             |table| table < tables::ACCESS || [tables::STAGED, tables::ACCEPTANCE].contains(&table);
-        assert!(records.keys().all(|record| is_allowed(record[0])), "access control records must not exist before initialization");
+        assert!(
+            records.keys().all(|record| is_allowed(record[0])),
+            "access control records must not exist before initialization"
+        );
         return;
     }
     let size = |table: u8| records.keys().filter(|record| record[0] == table).count();
@@ -132,7 +135,11 @@ fn machine_secret_limits_logins_and_revokes_sessions() {
     }
     assert_eq!(replica.expect_rejection(login(33, 20)), Reject::Revoked);
     replica.expect_ok(RevokeSecret { machine: JOB, id: token_id(20) });
-    assert_eq!(exist(&replica, &[30, 31, 32]), [32], "revoking a used-up secret must end its sessions");
+    assert_eq!(
+        exist(&replica, &[30, 31, 32]),
+        [32],
+        "revoking a used-up secret must end its sessions"
+    );
     replica.advance_time(DAY);
     assert!(exist(&replica, &[32]).is_empty(), "an expired session must be deleted");
     assert_eq!(view::secrets(&replica.records, JOB).unwrap(), []);
@@ -147,7 +154,10 @@ fn creators_of_expired_secrets_are_pruned() {
         replica.advance_time(DAY);
     }
     let keepers = view::machine(&replica.records, JOB).unwrap().unwrap().keepers.into_keys();
-    assert!(keepers.eq([148, 149].map(|it| Principal::Token(token_id(it)))), "a secret's creator is kept while its sessions can be valid");
+    assert!(
+        keepers.eq([148, 149].map(|it| Principal::Token(token_id(it)))),
+        "a secret's creator is kept while its sessions can be valid"
+    );
 }
 
 #[test]
@@ -278,8 +288,15 @@ fn restore_drops_all_credentials() {
         (view::issuers(records).unwrap(), view::secrets(records, JOB).unwrap()),
         (vec![], vec![])
     );
-    assert_eq!(view::group_bindings(records, &in_team()).unwrap().len(), 1, "role bindings must survive a restore");
-    assert!(view::denied_credential(records, &[3; 32]).unwrap().is_some(), "the deny list must survive a restore");
+    assert_eq!(
+        view::group_bindings(records, &in_team()).unwrap().len(),
+        1,
+        "role bindings must survive a restore"
+    );
+    assert!(
+        view::denied_credential(records, &[3; 32]).unwrap().is_some(),
+        "the deny list must survive a restore"
+    );
 }
 
 proptest! {

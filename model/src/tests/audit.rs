@@ -205,7 +205,11 @@ fn a_request_is_counted_whole_or_not_at_all() {
         view::usage(&replica.records, key.id, Version::FIRST).unwrap().protected.uses,
         (1 << 32) - 1
     );
-    assert_eq!(replica.key("k").revision, key.revision, "usage counts must not change the revision");
+    assert_eq!(
+        replica.key("k").revision,
+        key.revision,
+        "usage counts must not change the revision"
+    );
     assert_eq!(
         view::rotations_due(&replica.records, replica.now, 9).unwrap(),
         [key.id],
@@ -245,7 +249,11 @@ fn only_the_marked_head_is_signed_and_tallies_are_rate_limited() {
     replica.advance_time(Span(10_000));
     replica.expect_ok(tally(2));
     let is_count = |leaf: &&Vec<u8>| Leaf::parse(leaf).unwrap().action == "strangers";
-    assert_eq!(replica.leaves.iter().filter(is_count).count(), 2, "a repeated report must be counted once");
+    assert_eq!(
+        replica.leaves.iter().filter(is_count).count(),
+        2,
+        "a repeated report must be counted once"
+    );
 }
 
 #[test]

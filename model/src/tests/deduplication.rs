@@ -170,8 +170,14 @@ fn idempotency_keys_are_limited_per_principal() {
     let (effects, outcome) = submit(&records, "b", true);
     assert_eq!(effects, Effects::default());
     assert_eq!(outcome, Err(Reject::TooManyIdempotencyKeys));
-    assert!(submit(&records, "b", false).1.is_ok(), "a request without an idempotency key is not limited");
-    assert!(submit(&records, "a", true).1.unwrap().replayed, "an unexpired idempotency key must still be replayed");
+    assert!(
+        submit(&records, "b", false).1.is_ok(),
+        "a request without an idempotency key is not limited"
+    );
+    assert!(
+        submit(&records, "a", true).1.unwrap().replayed,
+        "an unexpired idempotency key must still be replayed"
+    );
 }
 
 #[test]

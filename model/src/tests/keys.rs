@@ -127,7 +127,11 @@ fn versions_have_independent_lifecycles() {
     let key = replica.key("k");
     assert_eq!(replica.version("k", V1).state, KeyState::Destroyed { at: replica.now });
     assert!(matches!(replica.version("k", V2).state, KeyState::Enabled));
-    assert_eq!((key.state, key.revision.0), (KeyState::Enabled, replica.index), "the key's revision must change");
+    assert_eq!(
+        (key.state, key.revision.0),
+        (KeyState::Enabled, replica.index),
+        "the key's revision must change"
+    );
     replica.assert_results([
         (enable(1), "the state does not allow that: version 1 is destroyed, which is final"),
         (disable(1), "the state does not allow that: version 1 is destroyed, which is final"),
@@ -227,7 +231,11 @@ fn stale_expected_revision_is_rejected() {
     replica.expect_ok(DisableKey { target: at_revision("k", second) });
     assert_eq!(replica.key("k").revision, second, "a no-op must keep the revision");
     replica.expect_ok(DisableVersion { target: at_revision("k", second), version: V1 });
-    assert_eq!(replica.key("k").revision.0, replica.index, "changing a version must change the key's revision");
+    assert_eq!(
+        replica.key("k").revision.0,
+        replica.index,
+        "changing a version must change the key's revision"
+    );
     assert_eq!(replica.version("k", V1).revision.0, replica.index);
     let missing = KeyChangeTarget { namespace: Namespace::system(), ..at_revision("k", first) };
     assert_eq!(

@@ -214,7 +214,10 @@ fn dates_activate_deactivate_and_destroy() {
         assert_eq!((state(&replica, "a"), replica.key("p").state), (expected, foreseen));
     }
     assert_eq!(replica.version("a", V1).wrapped, None);
-    assert!(replica.version("p", V1).wrapped.is_some(), "expiry must not bypass deletion protection");
+    assert!(
+        replica.version("p", V1).wrapped.is_some(),
+        "expiry must not bypass deletion protection"
+    );
     assert_eq!(state(&replica, "p"), State::Disabled);
     replica.assert_results([(enable("p"), "deactivated, v1")]);
     let transitions = view::transitions(&replica.records, &replica.key("p")).unwrap();

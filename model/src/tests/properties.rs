@@ -133,7 +133,9 @@ fn change(replica: &Replica, seed: CommandSeed) -> Change {
             let item = |(key, version)| RewrappedVersion { key, version, wrapped: wrapped(epoch) };
             Change::from(Rewrap { from, items: found.into_iter().map(item).collect() })
         }
-        30 => Change::from(SwitchFormat { to: small(d % 4).try_into().expect("the value is below 4") }),
+        30 => Change::from(SwitchFormat {
+            to: small(d % 4).try_into().expect("the value is below 4"),
+        }),
         31 => kit(40 + a % 3, |kit| {
             kit.threshold = small(b % 4).try_into().expect("the value is below 4");
             kit.name = if c % 5 == 0 { "same".into() } else { format!("kit-{a}") };

@@ -278,7 +278,11 @@ pub(super) fn check_invariants(records: &Map) {
         let WrapCounts { all: wraps, moved } = view::wraps(records, epoch.epoch).unwrap();
         assert!(moved <= wraps, "{moved} re-wraps exceed the total of {wraps}");
         assert!(!counts_wraps || wraps >= counted, "{wraps} wraps under {}", epoch.epoch);
-        assert!(epoch.state != EpochState::Retired || wraps == 0, "retired epoch {} has a wrap count", epoch.epoch);
+        assert!(
+            epoch.state != EpochState::Retired || wraps == 0,
+            "retired epoch {} has a wrap count",
+            epoch.epoch
+        );
     }
     check_exposures(records);
     super::access::check(records);
@@ -338,7 +342,8 @@ fn check_exposures(records: &Map) {
         }
         assert_eq!(paged, all, "page by page");
         for view::ExposureCursor { under, key, version } in all {
-            let stored = view::version(records, key, version).unwrap().expect("the exposed version exists");
+            let stored =
+                view::version(records, key, version).unwrap().expect("the exposed version exists");
             let wrapped = stored.wrapped.as_ref().expect("the exposed version has key material");
             assert_eq!(under.is_some(), exposure.epochs.contains(&wrapped.epoch));
             let since = view::exposed_at(records, &exposures, key, &stored).unwrap();
@@ -361,11 +366,18 @@ fn check_key(
 ) {
     let versions = view::versions(records, key.id, None, 1_000).unwrap();
     let numbers: Vec<u32> = versions.iter().map(|stored| stored.version.0).collect();
-    assert_eq!(numbers, (1..=key.latest().0).collect::<Vec<_>>(), "version numbers must be contiguous");
+    assert_eq!(
+        numbers,
+        (1..=key.latest().0).collect::<Vec<_>>(),
+        "version numbers must be contiguous"
+    );
     for stored in versions {
         assert!(stored.revision <= key.revision, "a version's revision must not exceed its key's");
         if let Some(wrapped) = stored.wrapped.as_ref() {
-            assert!(wrapped.blob.starts_with(WRAPPED_PREFIX), "the wrapped material must be intact");
+            assert!(
+                wrapped.blob.starts_with(WRAPPED_PREFIX),
+                "the wrapped material must be intact"
+            );
             assert!(!matches!(key.state, KeyState::Destroyed { .. }), "a destroyed key has bytes");
             under.entry(wrapped.epoch).or_default().insert((key.id, stored.version));
         }

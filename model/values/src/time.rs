@@ -56,7 +56,10 @@ impl Time {
     /// The last millisecond of the year 9999, the latest that RFC 3339 can express.
     pub const MAX: Self = Self(253_402_300_799_999);
 
-    #[expect(clippy::disallowed_methods, reason = "meant for clients, which have no injected clock")]
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "meant for clients, which have no injected clock"
+    )]
     pub fn now() -> Self {
         SystemTime::now().into()
     }

@@ -219,7 +219,11 @@ mod tests {
             let _listener = bind_private(&path).unwrap();
             assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
             tokio::net::UnixStream::connect(&path).await.unwrap();
-            assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1, "the temporary directory must be removed");
+            assert_eq!(
+                std::fs::read_dir(dir.path()).unwrap().count(),
+                1,
+                "the temporary directory must be removed"
+            );
         }
     }
 }

@@ -55,8 +55,12 @@ pub(crate) async fn run(Drain { config, timeout }: Drain) -> ExitCode {
     match wait(&admin, Instant::now() + limit, |why| print_stderr(format_args!("waiting: {why}")))
         .await
     {
-        DrainOutcome::Granted => print_stderr(format_args!("{} can be stopped safely", config.name)),
-        DrainOutcome::NoServer(why) => print_stderr(format_args!("{} can be stopped: {why}", config.name)),
+        DrainOutcome::Granted => {
+            print_stderr(format_args!("{} can be stopped safely", config.name))
+        }
+        DrainOutcome::NoServer(why) => {
+            print_stderr(format_args!("{} can be stopped: {why}", config.name))
+        }
         DrainOutcome::TimedOut => {
             let name = config.name;
             return exit_code(Err(format!("timed out after {timeout}: {name} is still needed")));

@@ -78,7 +78,8 @@ pub(crate) struct SuccessorReport {
 /// Returns the KEK epochs that a successor cluster needs: the active one, and any that still wrap
 /// keys.
 pub(crate) fn needed_epochs(records: &impl Records) -> Result<Vec<KekEpoch>, String> {
-    let cluster = view::cluster(records).map_err(text)?.ok_or("the state contains no cluster record")?;
+    let cluster =
+        view::cluster(records).map_err(text)?.ok_or("the state contains no cluster record")?;
     let mut needed = Vec::new();
     for epoch in view::epochs(records).map_err(text)? {
         let over = matches!(epoch.state, EpochState::Retired | EpochState::Abandoned);
@@ -129,8 +130,9 @@ pub(crate) fn plan_successor<R: Records>(
     wanted: SuccessorOptions,
     shares: BTreeMap<Epoch, Vec<u8>>,
 ) -> Result<PlannedSuccessor, String> {
-    let cluster =
-        view::cluster(before.records).map_err(text)?.ok_or("the state contains no cluster record")?;
+    let cluster = view::cluster(before.records)
+        .map_err(text)?
+        .ok_or("the state contains no cluster record")?;
     // Do not create a replica in a state format that this node's `format_max` would prevent it from
     // opening.
     let (format, most) = (cluster.format.max(SUCCESSION_FORMAT), config.format_max);

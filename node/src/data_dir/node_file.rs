@@ -116,7 +116,8 @@ impl LocalMembership {
     /// Durably writes `node.json`, which makes the node a member.
     pub(super) fn write(&self, dir: &Path) -> Result<(), DataDirError> {
         let path = dir.join(FILE);
-        let text = serde_json::to_vec_pretty(&self.to_document()).expect("the node file always serializes");
+        let text = serde_json::to_vec_pretty(&self.to_document())
+            .expect("the node file always serializes");
         let write = || {
             let fresh = dir.join("node.json.tmp");
             let mut file = OpenOptions::new()

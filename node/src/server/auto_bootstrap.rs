@@ -128,7 +128,11 @@ fn is_returning(node: &NodeContext) -> bool {
 fn report_waiting(node: &NodeContext, why: String, elsewhere: bool) {
     let is_new = node.stage.borrow().note.as_ref() != Some(&why);
     if is_new {
-        if elsewhere { warn!(why, "waiting for a cluster") } else { info!(why, "waiting for a cluster") }
+        if elsewhere {
+            warn!(why, "waiting for a cluster")
+        } else {
+            info!(why, "waiting for a cluster")
+        }
     }
     let phase = if node.lost.is_some() { AWAITING_REPLACEMENT } else { "uninitialised" };
     node.stage.send_modify(|stage| {

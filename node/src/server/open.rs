@@ -74,7 +74,10 @@ pub(super) async fn open(
     );
     if !token.accepted.is_empty() {
         let accepted: Vec<_> = token.accepted.iter().map(|accept| accept.name()).collect();
-        warn!(accepted = accepted.join(", "), "the HSM token has weaknesses that `hsm.accept` allows");
+        warn!(
+            accepted = accepted.join(", "),
+            "the HSM token has weaknesses that `hsm.accept` allows"
+        );
     }
     // A different HSM is not corruption, and retrying would not help, so wait for the operator.
     let (local, lost) = match local {

@@ -150,7 +150,11 @@ mod tests {
         let kept = fs::read(&own).unwrap();
         let now = pin().unwrap();
         assert_eq!((now.pin.expose_secret(), now.own), ("1234", false));
-        assert_eq!(serial(&token, now.pin).await, first, "the token must be re-encrypted, not recreated");
+        assert_eq!(
+            serial(&token, now.pin).await,
+            first,
+            "the token must be re-encrypted, not recreated"
+        );
         assert!(!own.exists());
         // Simulate a crash before the generated PIN file was deleted.
         fs::write(&own, kept).unwrap();

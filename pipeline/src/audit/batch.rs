@@ -181,7 +181,9 @@ impl<W> BatchQueue<W> {
         self.gathering =
             (is_worth_it && self.in_flight.is_empty() && awaited > 0).then(|| BatchWait {
                 count,
-                until: now + WAIT_PER_RECORD * u32::try_from(awaited).expect("`AWAITED_MAX` fits in a u32"),
+                until: now
+                    + WAIT_PER_RECORD
+                        * u32::try_from(awaited).expect("`AWAITED_MAX` fits in a u32"),
                 min_records: self.pending.len() + awaited,
             });
         self.gathering.map(|wait| wait.until)

@@ -125,8 +125,7 @@ impl FenceState {
         let term = term_of(promised.vote);
         match self.current() {
             Some(first) if first.by != by => {
-                let knows =
-                    format!("nodes {} and {}", first.by.min(by), first.by.max(by));
+                let knows = format!("nodes {} and {}", first.by.min(by), first.by.max(by));
                 return Err(OpenError::RolledBack { knows, what });
             }
             Some(first) if first.term >= term => {}

@@ -215,9 +215,15 @@ async fn silent_leader_is_reported_as_unknown() {
     replicas[1].set_may_campaign(false);
     replicas[2].set_may_campaign(false);
     cluster.kill(1);
-    wait_until("the followers report no leader", || replicas[1..].iter().all(|it| led(it).is_none())).await;
+    wait_until("the followers report no leader", || {
+        replicas[1..].iter().all(|it| led(it).is_none())
+    })
+    .await;
     assert!(replicas[1].had_leader_within(Duration::from_mins(1)));
-    wait_until("the last leader contact is a second old", || !replicas[1].had_leader_within(Duration::from_secs(1))).await;
+    wait_until("the last leader contact is a second old", || {
+        !replicas[1].had_leader_within(Duration::from_secs(1))
+    })
+    .await;
 
     replicas[1].set_may_campaign(true);
     wait_until("node 2 is leader", || replicas[1..].iter().all(|it| led(it) == Some(NodeId(2))))

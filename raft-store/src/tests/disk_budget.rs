@@ -90,10 +90,10 @@ async fn one_full_follower_lags_and_two_stop_the_changes() {
     cluster.set_free_space(3, None);
     until_reported(leader, 2, StorageState::Ok).await;
     until_reported(leader, 3, StorageState::Ok).await;
-    let last = leader.propose(create_key(20), test_deadline()).await.expect("the disk has space again");
+    let last =
+        leader.propose(create_key(20), test_deadline()).await.expect("the disk has space again");
     assert!(last.outcome.is_ok());
-    wait_until("node 3 catches up", || replicas[2].status().applied_index >= last.index)
-        .await;
+    wait_until("node 3 catches up", || replicas[2].status().applied_index >= last.index).await;
     assert_eq!(replicas[2].status().term, term, "there must be no election");
     assert!(replicas[2].read(|view| has_key(view, 19)));
 }
@@ -116,7 +116,10 @@ async fn leader_learns_of_full_disks_from_rejected_entries() {
     until_state(&replicas[2], StorageState::Full).await;
     let moment = Instant::now() + Duration::from_millis(300);
     let lost = leader.propose(create_key(1), moment).await;
-    assert!(matches!(lost, Err(ProposeError::Unknown(_))), "only the leader has the entry: {lost:?}");
+    assert!(
+        matches!(lost, Err(ProposeError::Unknown(_))),
+        "only the leader has the entry: {lost:?}"
+    );
     let rejected = leader.propose(create_key(2), test_deadline()).await;
     assert_eq!(rejected, Err(ProposeError::StorageFull));
 }

@@ -47,7 +47,8 @@ async fn maximum_term_is_rejected() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     for node in [1, 2] {
-        let rejected = gets_vote(&cluster, node, u64::MAX).await.expect_err("the message is rejected");
+        let rejected =
+            gets_vote(&cluster, node, u64::MAX).await.expect_err("the message is rejected");
         assert!(rejected.to_string().contains("more than 2^32 above"), "{rejected}");
         send_message(&cluster, 3, node, &voted_in(u64::MAX)).await.expect("the node responds");
         assert_eq!(fenced_by(&cluster.replica(node)), None);
@@ -134,6 +135,7 @@ async fn member_cannot_impersonate_another() {
     let mut cluster = TestCluster::new(3);
     cluster.form().await;
     let as_second = RaftMessage::Vote(VoteRequest::new(Vote::new(9, 2), None));
-    let rejected = send_message(&cluster, 3, 1, &as_second).await.expect_err("the message is rejected");
+    let rejected =
+        send_message(&cluster, 3, 1, &as_second).await.expect_err("the message is rejected");
     assert!(rejected.to_string().contains("node 3 claims to be node 2"), "{rejected}");
 }

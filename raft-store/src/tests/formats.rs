@@ -54,7 +54,10 @@ fn digests() -> Vec<(u16, String)> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "run once per new format to write its golden directory"]
 async fn the_golden_directories_are_written() {
-    assert!(std::env::var("GOLDEN").is_ok_and(|verb| verb == "write"), "set GOLDEN=write to run this test");
+    assert!(
+        std::env::var("GOLDEN").is_ok_and(|verb| verb == "write"),
+        "set GOLDEN=write to run this test"
+    );
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     if FORMAT > FORMAT_OLDEST {
@@ -161,7 +164,9 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
         change(&cluster.dir(1));
         let part = cluster.dir(1).join(part);
         let before = listing(&part);
-        let Err(rejected) = cluster.open(1).await else { panic!("{part:?}: the newer format was accepted") };
+        let Err(rejected) = cluster.open(1).await else {
+            panic!("{part:?}: the newer format was accepted")
+        };
         assert!(rejected.to_string().contains(expected), "{part:?}: {rejected}");
         assert_eq!(listing(&part), before, "the files must be unchanged");
     }
@@ -171,8 +176,8 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
 fn a_state_of_a_newer_format_is_refused() {
     let cluster = cluster_of(FORMAT_OLDEST);
     let config = cluster.config(1);
-    let opened =
-        recovery::open(&config, &FatalSignal::new(), &recovery::no_peers).expect("opening succeeds");
+    let opened = recovery::open(&config, &FatalSignal::new(), &recovery::no_peers)
+        .expect("opening succeeds");
     let cluster = opened.store.read(|view| view::cluster(view)).expect("read succeeds");
     let newer = model::Cluster { format: 99, ..cluster.expect("read succeeds") };
     let changes = [(vec![17], Some(trust::encode(&newer)))].into();
@@ -199,7 +204,10 @@ async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
     replicas[0].propose(switch_format(2), test_deadline()).await.expect("the proposal commits");
     let why = within(10, replicas[2].fatal()).await;
     assert!(why.contains("format 2 is in force, this node reads up to format 1"), "{why}");
-    replicas[0].propose(create_key(2), test_deadline()).await.expect("the remaining majority commits");
+    replicas[0]
+        .propose(create_key(2), test_deadline())
+        .await
+        .expect("the remaining majority commits");
     assert!(!replicas[2].read(|view| has_key(view, 2)));
     let applied = replicas[0].status().applied_index;
     drop(replicas);

@@ -35,7 +35,8 @@ fn last() -> Option<LogId> {
 
 fn members() -> openraft::Membership<u64, ()> {
     let halves = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2])];
-    openraft::Membership::new(halves, BTreeSet::from([1, 2, 3, 4])).expect("the membership is valid")
+    openraft::Membership::new(halves, BTreeSet::from([1, 2, 3, 4]))
+        .expect("the membership is valid")
 }
 
 fn meta() -> SnapshotMeta {

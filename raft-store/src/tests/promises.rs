@@ -71,7 +71,10 @@ async fn rolled_back_member_recovers_lost_entries() {
     assert_eq!(report.compared_with, [NodeId(1), NodeId(2)]);
     assert_eq!(report.doubted_by, Some(NodeId(1)));
     wait_until("the fence is lifted", || fenced_by(&third).is_none()).await;
-    assert!(third.read(|view| has_key(view, 10)), "the node was unfenced before it recovered its entries");
+    assert!(
+        third.read(|view| has_key(view, 10)),
+        "the node was unfenced before it recovered its entries"
+    );
     within(10, cluster.stop(2)).await;
     commit_with_retry(&[replicas[0].clone(), third], 11).await;
 }
@@ -133,7 +136,8 @@ async fn leader_fences_a_rollback_missed_at_startup() {
     let older = cluster.dir(3).with_extension("older");
     replace(&cluster.dir(3), &older);
     cluster.hide_members(true);
-    let (third, report) = cluster.open(3).await.expect("the node starts without querying its peers");
+    let (third, report) =
+        cluster.open(3).await.expect("the node starts without querying its peers");
     cluster.hide_members(false);
     assert_eq!(report.compared_with, []);
     wait_until("the leader fences the node", || fenced_by(&third) == Some(1)).await;
@@ -146,6 +150,8 @@ async fn leader_fences_a_rollback_missed_at_startup() {
 
     assert_eq!(third.lift_fence().await.expect("the node is running"), Some(NodeId(1)));
     commit_with_retry(&[leader, third.clone()], 22).await;
-    wait_until("the node recovers all keys", || third.read(|view| has_key(view, 10) && has_key(view, 22)))
-        .await;
+    wait_until("the node recovers all keys", || {
+        third.read(|view| has_key(view, 10) && has_key(view, 22))
+    })
+    .await;
 }

@@ -256,8 +256,10 @@ async fn replica_is_recovered_after_applying_its_log() {
         index = committed.expect("the proposal commits").index;
     }
     let third = cluster.replica(3);
-    wait_until("the node has all entries", || third.status().applied_index >= index && third.is_recovered())
-        .await;
+    wait_until("the node has all entries", || {
+        third.status().applied_index >= index && third.is_recovered()
+    })
+    .await;
     drop((replicas, third));
     for node in [3, 2, 1] {
         within(10, cluster.stop(node)).await;

@@ -121,8 +121,9 @@ impl DamagedReplica {
         drop(replica);
         within(10, cluster.stop(1)).await;
         let (dir, kept) = (cluster.dir(1), cluster.dir(1).with_extension("kept"));
-        let newest =
-            files_with_suffix(&dir.join("snapshots"), ".snapshot").pop().expect("a snapshot exists");
+        let newest = files_with_suffix(&dir.join("snapshots"), ".snapshot")
+            .pop()
+            .expect("a snapshot exists");
         let of_peer = fs::read(newest).expect("read succeeds");
         fs::remove_dir_all(dir.join("snapshots")).expect("removal succeeds");
         let text = fs::read_to_string(dir.join("state/CURRENT")).expect("read succeeds");

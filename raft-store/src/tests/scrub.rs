@@ -83,7 +83,8 @@ async fn two_snapshots(cluster: &TestCluster, replica: &Replica) -> Vec<PathBuf>
     }
     let found = snapshots(cluster);
     assert_eq!(found.len(), 2, "{found:?}");
-    let newer = found[1].file_name().expect("the path has a file name").to_string_lossy().into_owned();
+    let newer =
+        found[1].file_name().expect("the path has a file name").to_string_lossy().into_owned();
     let current = cluster.dir(1).join("state/CURRENT");
     wait_until("the newer snapshot becomes the base", || {
         fs::read_to_string(&current).is_ok_and(|text| text.contains(&newer))
@@ -134,6 +135,8 @@ async fn corrupt_base_snapshot_counts_as_corrupt_state() {
 
     let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromSnapshot);
-    wait_until("the node recovers all keys", || replica.read(|view| has_key(view, 1) && has_key(view, 2)))
-        .await;
+    wait_until("the node recovers all keys", || {
+        replica.read(|view| has_key(view, 1) && has_key(view, 2))
+    })
+    .await;
 }

@@ -318,8 +318,11 @@ fn partial_run_is_discarded() {
     rig.close();
     let parts = |tree: &sled::Db| tree.scan_prefix([0, 2]).keys().count();
     let (before, of_another) = {
-        let tree =
-            sled::Config::new().path(&generation).cache_capacity(1 << 20).open().expect("opening succeeds");
+        let tree = sled::Config::new()
+            .path(&generation)
+            .cache_capacity(1 << 20)
+            .open()
+            .expect("opening succeeds");
         let before = parts(&tree);
         for part in tree.scan_prefix([0, 2]) {
             let (key, body) = part.expect("read succeeds");

@@ -29,8 +29,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
         let log = LogStore::new(opened.log, None);
         // openraft's suite applies entries that it never logged and purges entries that it never
         // applied, so the durability checks between log and state are disabled here.
-        let budget =
-            DiskBudget::new(&config.dir, Arc::clone(&config.space), 0).expect("free space is measured");
+        let budget = DiskBudget::new(&config.dir, Arc::clone(&config.space), 0)
+            .expect("free space is measured");
         let (weight, budget) = (Arc::default(), Arc::new(budget));
         let machine =
             StateMachine::new(opened.store, opened.snapshots, None, weight, budget, model::FORMAT);

@@ -68,7 +68,8 @@ async fn only_an_intact_snapshot_is_installed() {
     let cut = sender.pieces().into_iter().take(half);
     let cut = cut.chain([Err(io::Error::other("injected read error"))]);
     sender.send(stream::iter(cut)).await.expect_err("the upload is interrupted");
-    wait_until("the temporary file is deleted", || files_with_suffix(&dir, ".tmp").is_empty()).await;
+    wait_until("the temporary file is deleted", || files_with_suffix(&dir, ".tmp").is_empty())
+        .await;
 
     sender.bytes[5 * CHUNK_BYTES] ^= 4;
     let rejected = sender.send(stream::iter(sender.pieces())).await;
@@ -77,7 +78,8 @@ async fn only_an_intact_snapshot_is_installed() {
         "{rejected:?}"
     );
     sender.bytes[5 * CHUNK_BYTES] ^= 4;
-    wait_until("the temporary file is deleted", || files_with_suffix(&dir, ".tmp").is_empty()).await;
+    wait_until("the temporary file is deleted", || files_with_suffix(&dir, ".tmp").is_empty())
+        .await;
     assert!(files_with_suffix(&dir, ".snapshot").is_empty());
 
     // An upload that stalls is superseded by the next one, and the disk never holds two.

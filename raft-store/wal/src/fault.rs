@@ -355,9 +355,15 @@ mod tests {
         let file = disk.create(path).unwrap();
         file.write_all_at(&[1; 2048], 0).unwrap();
         file.sync_data().unwrap();
-        assert!(disk.after_crash(Unsynced::Lost).paths().is_empty(), "the directory was not synced");
+        assert!(
+            disk.after_crash(Unsynced::Lost).paths().is_empty(),
+            "the directory was not synced"
+        );
         disk.sync_dir(Path::new("/other")).unwrap();
-        assert!(disk.after_crash(Unsynced::Lost).paths().is_empty(), "only another directory was synced");
+        assert!(
+            disk.after_crash(Unsynced::Lost).paths().is_empty(),
+            "only another directory was synced"
+        );
         disk.sync_dir(Path::new("/d")).unwrap();
         file.write_all_at(&[2; 1024], 100).unwrap();
 
@@ -371,6 +377,10 @@ mod tests {
         assert!(file.sync_data().is_err());
         assert!(file.sync_data().is_ok());
         assert_eq!(disk.bytes(path).unwrap()[100], 2, "data stays readable after a failed fsync");
-        assert_eq!(disk.after_crash(Unsynced::Kept).bytes(path).unwrap()[100], 1, "data from a failed fsync is lost in a crash");
+        assert_eq!(
+            disk.after_crash(Unsynced::Kept).bytes(path).unwrap()[100],
+            1,
+            "data from a failed fsync is lost in a crash"
+        );
     }
 }

@@ -113,7 +113,8 @@ impl EntryIndex {
     /// disk yet stay.
     pub(crate) fn evict(&mut self, limit: usize) {
         while self.cached_bytes > limit && self.cached_from < self.end() {
-            let at = usize::try_from(self.cached_from - self.first).expect("the offset fits in usize");
+            let at =
+                usize::try_from(self.cached_from - self.first).expect("the offset fits in usize");
             let slot = &mut self.slots[at];
             if slot.location.is_none() {
                 return;

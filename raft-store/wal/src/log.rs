@@ -158,7 +158,9 @@ impl Log {
                             length: slot.length,
                             place: location.clone(),
                         },
-                        (None, None) => unreachable!("only durable entries are evicted from the cache"),
+                        (None, None) => {
+                            unreachable!("only durable entries are evicted from the cache")
+                        }
                     });
                 }
             }

@@ -195,10 +195,15 @@ impl SegmentPool {
 }
 
 fn write_zeros(file: &dyn DataFile, from: u64, upto: u64) -> io::Result<()> {
-    let zeros = vec![0; usize::try_from((upto - from).min(ZEROS_BYTES_MAX)).expect("the chunk size fits in usize")];
+    let zeros = vec![
+        0;
+        usize::try_from((upto - from).min(ZEROS_BYTES_MAX))
+            .expect("the chunk size fits in usize")
+    ];
     let mut at = from;
     while at < upto {
-        let count = usize::try_from((upto - at).min(zeros.len() as u64)).expect("the chunk size fits in usize");
+        let count = usize::try_from((upto - at).min(zeros.len() as u64))
+            .expect("the chunk size fits in usize");
         file.write_all_at(&zeros[..count], at)?;
         at += count as u64;
     }

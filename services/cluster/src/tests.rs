@@ -210,7 +210,11 @@ impl TestCluster {
             .unwrap()
             .value;
         let (join, _) = joins.iter().find(|(join, _)| join.node == node).unwrap();
-        assert_eq!(join.statement.fingerprint(), fingerprint, "both sides must show the same fingerprint");
+        assert_eq!(
+            join.statement.fingerprint(),
+            fingerprint,
+            "both sides must show the same fingerprint"
+        );
         let bytes = join.statement.to_bytes();
         let stranger = OperatorKey::generate().unwrap().sign(MEMBER, &bytes);
         let refused = self

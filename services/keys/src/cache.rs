@@ -271,7 +271,11 @@ mod tests {
     fn bounded_in_number_and_age() {
         let cache = new_cache(2, Duration::from_mins(1));
         (1..=3).for_each(|id| put(&cache, id));
-        assert_eq!([1, 2, 3].map(|id| held(&cache, id)), [false, true, true], "the oldest key must be evicted");
+        assert_eq!(
+            [1, 2, 3].map(|id| held(&cache, id)),
+            [false, true, true],
+            "the oldest key must be evicted"
+        );
         cache.drop_key(KeyId([3; 16]));
         assert!(!held(&cache, 3));
         cache.wipe();

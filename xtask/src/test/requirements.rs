@@ -98,7 +98,10 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     },
     Requirement {
         tier: Tier::Full,
-        tests: &["generated_typescript_and_go_clients_work", "schemathesis_finds_the_document_true"],
+        tests: &[
+            "generated_typescript_and_go_clients_work",
+            "schemathesis_finds_the_document_true",
+        ],
         provide: |_| Ok(variables(openapi::tools()?)),
     },
     Requirement {

@@ -97,7 +97,12 @@ async fn table(root: &TestCaller) -> Table {
 
 async fn tokens(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
     let operator = root.token(CLUSTER, &["operator"]).await;
-    table.row(Permission::Always, "an operator mints `operator`", &operator, mint("/v1", "operator"));
+    table.row(
+        Permission::Always,
+        "an operator mints `operator`",
+        &operator,
+        mint("/v1", "operator"),
+    );
     for role in ["user", "officer", "auditor", "admin"] {
         table.row(
             Permission::IfOpen,
@@ -119,7 +124,12 @@ async fn tokens(table: &mut Table, root: &TestCaller, ann: &TestCaller) {
         ann,
         mint(&scope_path("a"), "user"),
     );
-    table.row(Permission::Never, "no admin role in that namespace", ann, mint(&scope_path("b"), "user"));
+    table.row(
+        Permission::Never,
+        "no admin role in that namespace",
+        ann,
+        mint(&scope_path("b"), "user"),
+    );
     let of_default = root.token("default", &["admin", "user"]).await;
     table.row(Permission::Always, "a role held in `default`", &of_default, mint("/v1", "user"));
     table.row(

@@ -170,7 +170,9 @@ impl Row<'_> {
             }
         }
         if unknown.len() > 1 {
-            tally.faults.push(format!("{}: the 401 reveals its cause: {unknown:#?}", self.operation.id));
+            tally
+                .faults
+                .push(format!("{}: the 401 reveals its cause: {unknown:#?}", self.operation.id));
         }
     }
 

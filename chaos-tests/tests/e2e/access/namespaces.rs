@@ -98,7 +98,8 @@ async fn nothing_crosses_namespaces(
     let own = tenant.encrypt(name, "k").await;
     let mut followed = String::new();
     while !followed.ends_with('\n') || !followed.contains(own.header("x-request-id")) {
-        followed += std::str::from_utf8(&tail.next().await.unwrap().expect("the stream continues")).unwrap();
+        followed += std::str::from_utf8(&tail.next().await.unwrap().expect("the stream continues"))
+            .unwrap();
     }
     for line in followed.lines().filter(|line| !line.is_empty()) {
         assert_eq!(serde_json::from_str::<Value>(line).unwrap()["namespace"], name, "{line}");

@@ -37,7 +37,8 @@ struct Balancer {
 impl Balancer {
     async fn start(own: Ipv4Addr, node: SocketAddr, first: &'static [u8]) -> Self {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("a port");
-        let (address, mut task) = (listener.local_addr().expect("the listener is bound"), JoinSet::new());
+        let (address, mut task) =
+            (listener.local_addr().expect("the listener is bound"), JoinSet::new());
         task.spawn(async move {
             let mut relays = JoinSet::<io::Result<_>>::new();
             while let Ok((mut near, _)) = listener.accept().await {
@@ -102,7 +103,8 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
 
     let everybody = policy("forbid(principal, action, resource);");
     client.put_policy(&Place::Cluster, "oops", &everybody).await.expect("a policy");
-    let locked = client.delete_policy(&Place::Cluster, "oops").await.expect_err("the forbid applies");
+    let locked =
+        client.delete_policy(&Place::Cluster, "oops").await.expect_err("the forbid applies");
     assert_eq!(locked.code(), Some(Code::Forbidden));
     let follower = &cluster.nodes[(cluster.leader().await + 1) % 3];
     let mut recover = Command::new(binary());
@@ -230,7 +232,8 @@ async fn two_operators_bootstrap_recover_access_and_restore_namespaces() {
 /// Posts a signed recovery request directly to the admin socket, skipping the CLI's own checks, and
 /// returns the response.
 async fn replay_recovery(home: &NodeFiles, file: &Path) -> String {
-    let signed: Value = serde_json::from_slice(&fs::read(file).expect("the file exists")).expect("JSON");
+    let signed: Value =
+        serde_json::from_slice(&fs::read(file).expect("the file exists")).expect("JSON");
     let each: Vec<wire::Bytes64> =
         serde_json::from_value(signed["signatures"].clone()).expect("base64");
     let signatures = wire::Bytes64(each.into_iter().flat_map(|one| one.0).collect());

@@ -50,8 +50,10 @@ async fn an_address_that_fails_must_wait_and_its_good_credentials_pass() {
         }
         let neighbour = TestCaller::from_address(&cluster, 20).await.at(node);
         whoami(&neighbour.with_bearer("sr.unknown", "")).await.assert_code("unauthenticated");
-        eventually("the throttle expires", async || whoami(&wrong).await.code() == "unauthenticated")
-            .await;
+        eventually("the throttle expires", async || {
+            whoami(&wrong).await.code() == "unauthenticated"
+        })
+        .await;
     }
 
     let address = TestCaller::from_address(&cluster, 30).await;

@@ -303,10 +303,10 @@ async fn errors_name_the_scope(fixture: &ShellFixture) {
     let id = "0".repeat(32);
     let in_default = "looked for in the namespace default only: see --namespace";
     for (command, code, told) in [
-        ("key rotate k --token-file t", 2, "asked in the namespace default (see --namespace)"),
+        ("key rotate k --token-file t", 2, "made in the namespace default (see --namespace)"),
         ("key rotate k --token-file t", 2, "`strongroom explain rotate_key --key KEY"),
-        ("policy list --cluster --token-file t", 2, "asked at the cluster"),
-        ("token create a --role auditor --token-file t", 2, "asked at the cluster"),
+        ("policy list --cluster --token-file t", 2, "made at the cluster"),
+        ("token create a --role auditor --token-file t", 2, "made at the cluster"),
         ("namespace update shop --quota keys=9 --token-file t", 2, "`admin` at the cluster"),
         ("token revoke $(cut -d. -f2 t)", 2, "not in the namespace default: use --namespace shop"),
         ("token revoke t", 2, "use --namespace shop"),

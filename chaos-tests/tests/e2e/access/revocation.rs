@@ -57,7 +57,9 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
             Round::prepare(&cluster, number).await;
         let way = WAYS[number % WAYS.len()];
         let callers = Callers::start(&holder, &namespace);
-        callers.until("every client succeeds", |calls| calls.iter().any(|it| it.word == "ok")).await;
+        callers
+            .until("every client succeeds", |calls| calls.iter().any(|it| it.word == "ok"))
+            .await;
 
         // In some rounds, pause the leader during the revocation. When resumed, it still believes
         // that it leads and has requests queued in its sockets.
@@ -79,7 +81,11 @@ async fn nothing_is_released_behind_a_revocation_of_access() {
             pauses += 1;
         }
         let is_late = |call: &&Call| call.invoked > acknowledged;
-        callers.until("every client sends more requests", |calls| calls.iter().filter(is_late).count() >= 2).await;
+        callers
+            .until("every client sends more requests", |calls| {
+                calls.iter().filter(is_late).count() >= 2
+            })
+            .await;
         for call in callers.stop().await.iter().filter(is_late) {
             // Repeated authentication failures from one address are throttled, so accept
             // `rate_limited` too.

@@ -80,8 +80,10 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
         metric(&cluster, 1, "strongroom_snapshot_installs_total").await > Some(0),
         "the new node must catch up from a snapshot"
     );
-    until_status(&cluster, "the status shows two copies", Duration::from_secs(20), |it| it.audit_copies == Some(2))
-        .await;
+    until_status(&cluster, "the status shows two copies", Duration::from_secs(20), |it| {
+        it.audit_copies == Some(2)
+    })
+    .await;
     run_cli(&cluster, "audit export --tiles all", 0);
     let began = Instant::now();
     assert!(run_cli(&cluster, "audit verify all", 0).contains("all of"));

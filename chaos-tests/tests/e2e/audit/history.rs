@@ -199,8 +199,10 @@ async fn no_successful_operation_is_logged_after_a_revocation() {
         if let Some(leader) = paused {
             cluster.resume(leader);
         }
-        until("encrypts are rejected", Duration::from_mins(1), || callers.seen().refused.0 >= after)
-            .await;
+        until("encrypts are rejected", Duration::from_mins(1), || {
+            callers.seen().refused.0 >= after
+        })
+        .await;
         late.extend(
             callers
                 .seen()

@@ -80,7 +80,8 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
             cluster.await_serving(node).await;
         }
     }
-    until("the workload completes", Duration::from_mins(5), || ledger.size().1 >= amount.values).await;
+    until("the workload completes", Duration::from_mins(5), || ledger.size().1 >= amount.values)
+        .await;
     load.stop().await;
     let missing = count_lost(&cluster, &load, 0).await;
     figure("nodes killed and nodes disconnected", rounds);

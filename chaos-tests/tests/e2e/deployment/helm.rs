@@ -38,7 +38,8 @@ async fn an_install_ends_in_a_cluster_that_encrypts() {
 
     let notes = kube.notes(&chart, &json!({})).await;
     let typed = commands(&notes);
-    let typed = typed.split("kubectl -n kms create secret").next().expect("split yields a first part");
+    let typed =
+        typed.split("kubectl -n kms create secret").next().expect("split yields a first part");
     let said = expect_stdout(&kube.run_script(typed).await);
     figure("seconds from an install to the first encryption", began.elapsed().as_secs());
     assert!(said.contains("attack at dawn") && said.contains("ciphertext"), "{said}");
@@ -142,7 +143,9 @@ async fn update_with_one_down(kube: &Kubernetes, chart: &Chart, callers: &Servic
     // against the update.
     figure("failed after one repeat while the node was lost", callers.failed().len());
     callers.reset_failures();
-    kube.helm(chart, &json!({"podAnnotations": {"build": "2"}})).await.expect("the release upgrades");
+    kube.helm(chart, &json!({"podAnnotations": {"build": "2"}}))
+        .await
+        .expect("the release upgrades");
     await_operations(callers, 500).await;
     kube.set_partitioned(0, false).await;
     figure(
@@ -209,7 +212,10 @@ async fn bootstrap_two_voters() -> Kubernetes {
         kube.helm(&chart(), &json!({})).await.expect("the chart installs");
         let logged = |what: &str| kube.log(&format!("{NAME}-0")).contains(what);
         let changed = |subject: &str| logged(&format!(r#""subject":"{subject}""#));
-        until("the bootstrap starts", INSTALL_TIMEOUT, || logged("this node founds the cluster")).await;
+        until("the bootstrap starts", INSTALL_TIMEOUT, || {
+            logged("this node bootstraps the cluster")
+        })
+        .await;
         kube.set_partitioned(2, true).await;
         let was_quicker = || changed(&format!("{NAME}-2"));
         let two_vote = || logged("promoting a learner to voter") && changed("lineage");

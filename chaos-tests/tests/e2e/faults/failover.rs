@@ -38,7 +38,9 @@ async fn the_leader_is_killed_under_load() {
             .alive()
             .into_iter()
             .filter(|node| *node != leader)
-            .map(|node| (node, load.caller(&cluster, 1000 + u32::try_from(node).expect("fits in u32"))))
+            .map(|node| {
+                (node, load.caller(&cluster, 1000 + u32::try_from(node).expect("fits in u32")))
+            })
             .collect();
         let killed = Instant::now();
         cluster.kill(leader);

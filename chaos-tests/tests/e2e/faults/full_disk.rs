@@ -54,7 +54,10 @@ async fn full_disks_refuse_in_time_and_heal() {
         disks[third].limit_free_space(Some(LOW_MIB));
         await_storage(&cluster, third, StorageState::Low).await;
         await_write_rejected(&mut caller, first).await;
-        assert!(matches!(caller.decrypt(first, &value).await, Outcome::Ok(_)), "decrypts must work");
+        assert!(
+            matches!(caller.decrypt(first, &value).await, Outcome::Ok(_)),
+            "decrypts must work"
+        );
         let disabled = caller.act(third, &key, Action::Disable).await;
         assert!(matches!(disabled, Outcome::Ok(_)), "revocations must work: {disabled:?}");
 

@@ -33,8 +33,7 @@ async fn nodes_are_killed_again_and_again() {
     let mut kill = 0;
     while kill < kills {
         let due = load.acknowledged.size().1 + CHANGES;
-        until("writes succeed", Duration::from_mins(1), || load.acknowledged.size().1 >= due)
-            .await;
+        until("writes succeed", Duration::from_mins(1), || load.acknowledged.size().1 >= due).await;
         let leader = cluster.leader().await;
         let node = if random.percent(30) { leader } else { random.index(cluster.nodes.len()) };
         leaders += usize::from(node == leader);

@@ -21,7 +21,7 @@ use crate::e2e::support::{check_history, clients, count_lost, figure, metric, si
 const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 /// The error that a node logs when its disk was rolled back. It is quoted in
 /// docs/operating/troubleshooting.md.
-const ROLLBACK_MESSAGE: &str = "this node has lost what it promised";
+const ROLLBACK_MESSAGE: &str = "this node has lost a vote or an acknowledged log entry";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lost_state_is_rebuilt_and_rollbacks_are_detected() {
@@ -134,16 +134,20 @@ async fn await_exit_or_resync(
     let log = cluster.log_since_restart(2);
     let said = || fs::read_to_string(&log).expect("it has a log");
     until("the rollback is detected", WAIT_TIMEOUT, || {
-        !cluster.is_running(2) || said().contains("the doubt is over")
+        !cluster.is_running(2) || said().contains("this node is no longer fenced")
     })
     .await;
     assert!(said().contains(ROLLBACK_MESSAGE), "{}", said());
     if cluster.is_running(2) {
-        assert!(!said().contains("remove this member"), "one report must not stop a node: {}", said());
+        assert!(
+            !said().contains("remove this member"),
+            "one report must not stop a node: {}",
+            said()
+        );
     } else {
         let said = cluster.await_self_exit(2, WAIT_TIMEOUT).await;
         assert!(
-            said.contains("its own state knows") || said.contains("says so, and node"),
+            said.contains("according to its own state") || said.contains("according to nodes"),
             "{said}"
         );
         // Restoring the up-to-date files lets the node start again.

@@ -33,8 +33,7 @@ async fn the_power_fails_for_all_nodes_at_once() {
     let (mut lost_in_rounds, mut recoveries) = (0, Vec::new());
     for round in 1..=rounds {
         let due = load.acknowledged.size().1 + CHANGES;
-        until("writes succeed", Duration::from_mins(2), || load.acknowledged.size().1 >= due)
-            .await;
+        until("writes succeed", Duration::from_mins(2), || load.acknowledged.size().1 >= due).await;
         let longer = random.within(0..u64::try_from(MAX_EXTRA_DELAY.as_millis()).expect("short"));
         sleep(Duration::from_millis(longer)).await;
 

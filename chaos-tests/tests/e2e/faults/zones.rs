@@ -36,7 +36,10 @@ async fn any_one_zone_may_be_lost() {
         let probe = ledger.values().swap_remove(0);
         for node in cluster.alive() {
             while !matches!(caller.decrypt(node, &probe).await, Outcome::Ok(_)) {
-                assert!(killed.elapsed() < Duration::from_secs(10), "no service without zone {zone}");
+                assert!(
+                    killed.elapsed() < Duration::from_secs(10),
+                    "no service without zone {zone}"
+                );
             }
         }
         let leader = cluster.leader().await;

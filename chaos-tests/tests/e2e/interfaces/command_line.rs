@@ -88,7 +88,8 @@ fn a_closed_pipe_is_not_an_error(cluster: &DevCluster) {
         drop(reader);
         let mut command = cluster.cli_command(&words.split(' ').collect::<Vec<_>>()).into_std();
         let child = command.stdin(Stdio::null()).stdout(writer).stderr(Stdio::piped()).spawn();
-        let output = child.and_then(std::process::Child::wait_with_output).expect("the process runs");
+        let output =
+            child.and_then(std::process::Child::wait_with_output).expect("the process runs");
         assert!(output.status.success(), "{words}: {}: {}", output.status, output_text(&output));
         assert_eq!(output_text(&output), "", "{words}");
     }
@@ -167,7 +168,8 @@ async fn no_command_can_be_dumped() {
     let folder = tempfile::tempdir().expect("a folder");
     let program = folder.path().join("strongroom");
     fs::copy(binary(), &program).expect("a copy that everybody can run");
-    fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("this process is the owner");
+    fs::set_permissions(folder.path(), Permissions::from_mode(0o755))
+        .expect("this process is the owner");
     let mut command = Command::new(program);
     // Reading the token from stdin keeps the process alive while the test inspects it.
     command.args(["key", "list", "--token-file", "/dev/stdin"]).stdin(Stdio::piped());

@@ -44,7 +44,8 @@ async fn the_pages_are_typed_word_for_word() {
     let home = tempfile::tempdir().expect("a folder");
     let log = fs::File::create(home.path().join("dev.log")).expect("a file");
     let mut dev = shell(home.path(), "exec \"$PROGRAM\" dev");
-    let mut dev = dev.env("CARGO_PKG_NAME", "strongroom").stdout(log).spawn().expect("the process runs");
+    let mut dev =
+        dev.env("CARGO_PKG_NAME", "strongroom").stdout(log).spawn().expect("the process runs");
     let described = home.path().join("strongroom-dev/cluster.json");
     until("a whole cluster", START_TIMEOUT, || described.exists()).await;
 
@@ -80,7 +81,8 @@ async fn the_pages_are_typed_word_for_word() {
     for port in [8443, 8453, 8463] {
         std::net::TcpListener::bind(("127.0.0.1", port)).expect("all nodes are stopped");
     }
-    let late = shell(home.path(), "\"$PROGRAM\" dev restart n1").output().await.expect("the process runs");
+    let late =
+        shell(home.path(), "\"$PROGRAM\" dev restart n1").output().await.expect("the process runs");
     assert_fails(&late, "the cluster is stopped: `strongroom dev` starts");
 }
 

@@ -198,7 +198,8 @@ fn configuration(program: &Path) -> Vec<String> {
     let read = |sections: &BTreeMap<&str, String>| {
         fs::write(&file, sections.values().cloned().collect::<String>()).expect("written");
         let mut health = Command::new(program);
-        let output = health.args(["health", "--config"]).arg(&file).output().expect("the process runs");
+        let output =
+            health.args(["health", "--config"]).arg(&file).output().expect("the process runs");
         // An error about `admin.sock` means that the configuration parsed and the command went on
         // to contact the server.
         let said = output_text(&output);

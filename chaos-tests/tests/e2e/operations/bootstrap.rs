@@ -145,7 +145,10 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
     figure("three voters after", format!("{} ms", begun.elapsed().as_millis()));
     let founded = status.installation.expect("the cluster was auto-bootstrapped");
     assert!(!founded.operator_key_made, "the operator's key must replace the generated one");
-    assert_eq!(client.settings().await.expect("the node responds").minting, Some(wire::Minting::Within));
+    assert_eq!(
+        client.settings().await.expect("the node responds").minting,
+        Some(wire::Minting::Within)
+    );
 
     // `init` cannot be repeated once the first admin token has been used.
     let again = fixture.strongroom(0, &["init", "--operator-key", &text("operator_key")]).await;
@@ -214,7 +217,10 @@ async fn a_removed_node_stays_out_until_the_grant_is_renewed() {
     fixture.start(2);
     let log = fixture.homes[2].folder.join("server.log");
     let give_up = Instant::now() + WAIT_TIMEOUT;
-    while !fs::read_to_string(&log).unwrap_or_default().contains("no longer admits nodes automatically") {
+    while !fs::read_to_string(&log)
+        .unwrap_or_default()
+        .contains("no longer admits nodes automatically")
+    {
         assert!(Instant::now() < give_up, "n3 does not say why it stays out");
         sleep(Duration::from_millis(50)).await;
     }

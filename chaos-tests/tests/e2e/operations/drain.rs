@@ -106,7 +106,10 @@ async fn drains_proceed_one_at_a_time_and_preserve_quorum() {
         ended = other.ends() => { assert!(ended); false }
     };
     let (gone, mut left) = if first_went { (first, other) } else { (second, one) };
-    assert!(timeout(Duration::from_secs(3), left.ends()).await.is_err(), "two drains finished at once");
+    assert!(
+        timeout(Duration::from_secs(3), left.ends()).await.is_err(),
+        "two drains finished at once"
+    );
     cluster.terminate(gone);
     cluster.restart(gone).await;
     assert!(left.ends().await);
@@ -161,8 +164,9 @@ impl DrainCommand {
     /// Starts a drain and waits until it reports which node it is waiting for.
     async fn begin(cluster: &DevCluster, node: usize) -> Self {
         let mut waiting = Self::start(cluster, node);
-        let line =
-            timeout(WAIT_TIMEOUT, waiting.lines.next_line()).await.expect("the command prints a line");
+        let line = timeout(WAIT_TIMEOUT, waiting.lines.next_line())
+            .await
+            .expect("the command prints a line");
         waiting.said = line.expect("the output is UTF-8").unwrap_or_default();
         assert!(waiting.said.starts_with("waiting:"), "{}", waiting.said);
         waiting

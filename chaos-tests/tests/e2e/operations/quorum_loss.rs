@@ -46,7 +46,13 @@ async fn a_survivor_makes_a_new_cluster() {
     let one = [both[0].clone()];
     assert_recover_fails(&cluster, survivor, &one, "may still be running").await;
     let unknown = [both[0].clone(), "n9".to_owned()];
-    assert_recover_fails(&cluster, survivor, &unknown, "n9 is not one of this cluster's other voters").await;
+    assert_recover_fails(
+        &cluster,
+        survivor,
+        &unknown,
+        "n9 is not one of this cluster's other voters",
+    )
+    .await;
     let foreign = cluster.folder().join("stranger.pem");
     let key = OperatorKey::generate().expect("randomness");
     std::fs::write(&foreign, key.to_pem().as_bytes()).expect("written");

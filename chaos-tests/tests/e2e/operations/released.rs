@@ -237,7 +237,8 @@ async fn opens_after_a_year(test: &str, fixture: Fixture) {
     for key in due {
         let name = key["name"].as_str().expect("the key has a name");
         let give_up = Instant::now() + Duration::from_mins(1);
-        while cluster.client().key(name).await.expect("the key exists").state != KeyState::Destroyed {
+        while cluster.client().key(name).await.expect("the key exists").state != KeyState::Destroyed
+        {
             assert!(Instant::now() < give_up, "{name} is not destroyed");
             sleep(Duration::from_millis(50)).await;
         }

@@ -50,8 +50,7 @@ async fn a_destroyed_hsm_is_replaced_by_one_command() {
     for kept in [format!("node.json.before-node-{old}"), format!("replica.before-node-{old}")] {
         assert!(data_dir.join(&kept).exists(), "{kept} is put aside, not deleted");
     }
-    until("encrypts succeed", Duration::from_mins(10), || ledger.size().1 >= amount.values)
-        .await;
+    until("encrypts succeed", Duration::from_mins(10), || ledger.size().1 >= amount.values).await;
     cluster.make_leader(node).await;
     load.stop().await;
     let lost = count_lost(&cluster, &load, 0).await;

@@ -119,7 +119,8 @@ async fn restart_with(
     cluster.restart(node).await;
     work.away.store(usize::MAX, Ordering::Relaxed);
     let limit = Duration::from_mins(1);
-    until_status(cluster, "one failure is tolerated", limit, |status| status.survives.nodes == 1).await;
+    until_status(cluster, "one failure is tolerated", limit, |status| status.survives.nodes == 1)
+        .await;
 }
 
 async fn format_4_is_rejected(cluster: &DevCluster) {

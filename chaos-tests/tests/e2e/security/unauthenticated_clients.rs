@@ -110,7 +110,7 @@ async fn a_node_handles_file_descriptor_limits() {
         let waits = || {
             fs::read_to_string(cluster.log_since_restart(0))
                 .unwrap()
-                .contains("can not be opened for now")
+                .contains("descriptors or memory are exhausted")
         };
         until("the snapshot waits for a descriptor", WAIT_TIMEOUT, waits).await;
         limit(4096).unwrap();

@@ -49,7 +49,8 @@ impl Flood {
     }
 
     pub(crate) async fn await_connected(&mut self) {
-        let mut lines = BufReader::new(self.0.stdout.as_mut().expect("the stream is piped")).lines();
+        let mut lines =
+            BufReader::new(self.0.stdout.as_mut().expect("the stream is piped")).lines();
         while !lines
             .next_line()
             .await

@@ -255,6 +255,9 @@ pub(crate) async fn whoami(global: &GlobalOptions) -> Result<(), CliError> {
             ("groups", list(groups)),
             ("expires", or_dash(*expires_at)),
         ])
-        .and(binding::table(bindings).when_empty("no role: your permissions come only from policies"))
+        .and(
+            binding::table(bindings)
+                .when_empty("no role: your permissions come only from policies"),
+        )
     })
 }

@@ -280,7 +280,10 @@ mod tests {
         assert!(brief.run().unwrap_err().to_string().contains("another --ttl"));
         grant(dir, &["bob"], Vec::new(), 1).run().unwrap();
         let both = read();
-        assert_eq!(both.statement, first.statement, "a second signature must not change the statement");
+        assert_eq!(
+            both.statement, first.statement,
+            "a second signature must not change the statement"
+        );
         assert_eq!(both.signatures.len(), 2);
         for (by, signature) in &both.signatures {
             let by = crypto::sign::OperatorPublic(*by);

@@ -99,7 +99,10 @@ fn rotation_outcome(cluster: &ClusterStatus, epoch: u32) -> Option<Result<String
     Some(Ok(match waits.as_slice() {
         [] => done,
         nodes => {
-            format!("{done}, except in the HSM slots of {}, which do not answer", list(nodes, cluster))
+            format!(
+                "{done}, except in the HSM slots of {}, which do not answer",
+                list(nodes, cluster)
+            )
         }
     }))
 }

@@ -101,6 +101,9 @@ async fn find(client: &Client, node: &NodeArgument) -> Result<RemovalTarget, Cli
 async fn warn_about_seen_tokens(client: &Client, node: NodeId) {
     notice(SEEN_TOKENS);
     for token in client.tokens_seen_by(node).await.into_iter().flat_map(|seen| seen.tokens) {
-        notice(format!("  used since then, according to the audit log: {} ({})", token.id, token.name));
+        notice(format!(
+            "  used since then, according to the audit log: {} ({})",
+            token.id, token.name
+        ));
     }
 }

@@ -122,7 +122,11 @@ mod tests {
         let key = facts([("name", "a".to_owned()), ("id", "1".to_owned())]);
         assert_eq!(key.names().unwrap(), "a");
         let token = facts([("id", "1".to_owned()), ("token", "sr.1.x".to_owned())]);
-        assert_eq!(token.names().unwrap(), "sr.1.x", "a new token's secret takes precedence over its id");
+        assert_eq!(
+            token.names().unwrap(),
+            "sr.1.x",
+            "a new token's secret takes precedence over its id"
+        );
         let keys = [["a", "x"], ["b", "y"]].map(|key| key.map(str::to_owned));
         let keys = Page::from(rows(["NAME", "STATE"], keys));
         assert_eq!(keys.names().unwrap(), "a\nb");

@@ -362,7 +362,10 @@ async fn trust_connection_and_protocol_errors_are_distinct() {
     let distrusting = Client::builder([&here.address]).ca_pem(other.ca.as_str()).build().unwrap();
     let error = distrusting.key("a").await.unwrap_err();
     assert!(error.to_string().contains("--cacert"), "{error}");
-    assert!(started.elapsed() < Duration::from_secs(2), "an untrusted certificate must fail without retries");
+    assert!(
+        started.elapsed() < Duration::from_secs(2),
+        "an untrusted certificate must fail without retries"
+    );
 
     let alone = Client::builder([unused_address().await])
         .ca_pem(other.ca.as_str())

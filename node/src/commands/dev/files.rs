@@ -96,7 +96,10 @@ pub(super) fn write_cluster(plan: &ClusterPlan, pids: &[u32]) -> io::Result<()> 
 
 fn replace_cluster(dir: &Path, document: &Value) -> io::Result<()> {
     let (fresh, path) = (dir.join("cluster.json.tmp"), dir.join("cluster.json"));
-    secret_file::write(&fresh, &serde_json::to_vec_pretty(document).expect("a JSON value always serializes"))?;
+    secret_file::write(
+        &fresh,
+        &serde_json::to_vec_pretty(document).expect("a JSON value always serializes"),
+    )?;
     fs::rename(fresh, path)?;
     File::open(dir)?.sync_all()
 }

@@ -182,7 +182,12 @@ fn crash_during_rebuild_is_not_a_second_corruption() {
         let disk = SimulatedDisk::new(root.path());
         let mut run = HistoryRunner::new(&reference, config(&disk, root.path(), hour));
         run.run_all(&history(0)).await;
-        run.node.take().expect("the workload completed").close().await.expect("the storage is closed");
+        run.node
+            .take()
+            .expect("the workload completed")
+            .close()
+            .await
+            .expect("the storage is closed");
         let image = disk.image();
         let checked = CrashChecker {
             reference: &reference,
@@ -302,9 +307,9 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
     let worker = || {
         let runtime = runtime();
         let mut tally = Tally::default();
-        while let Some((seed, crash)) =
-            points.get(usize::try_from(next.fetch_add(1, Ordering::Relaxed)).expect("the count fits in usize"))
-        {
+        while let Some((seed, crash)) = points.get(
+            usize::try_from(next.fetch_add(1, Ordering::Relaxed)).expect("the count fits in usize"),
+        ) {
             tally.add(runtime.block_on(crash_at(&reference, *seed, *crash)));
         }
         tally
@@ -333,7 +338,10 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
     assert!(tally.failures.is_empty(), "{}", tally.failures.join("\n"));
     let meant = points.len() as u64;
     assert!(crashes * 10 >= meant * 9, "{crashes} of {meant}");
-    assert!(only.is_some() || (tally.torn > 0 && tally.absent > 0), "no crash left torn files, or none interrupted creation");
+    assert!(
+        only.is_some() || (tally.torn > 0 && tally.absent > 0),
+        "no crash left torn files, or none interrupted creation"
+    );
 }
 
 /// How the crash test detects a deliberately skipped fsync.

@@ -138,8 +138,10 @@ impl Transport for MemoryTransport {
         expect: ExpectedKey,
     ) -> BoxFuture<'_, io::Result<AuthenticatedLink>> {
         Box::pin(async move {
-            let number =
-                Channel::ALL.iter().position(|one| *one == channel).expect("every channel is listed");
+            let number = Channel::ALL
+                .iter()
+                .position(|one| *one == channel)
+                .expect("every channel is listed");
             stream.write_u8(u8::try_from(number).expect("the channel number fits in u8")).await?;
             write_key(&mut stream, &self.key()?).await?;
             // Return the same errors as rustls, because `dial` uses them to recognize a rejection.

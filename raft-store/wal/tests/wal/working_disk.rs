@@ -131,7 +131,8 @@ fn segments_are_recycled_and_readers_do_not_notice() {
         let log = log.clone();
         move || {
             loop {
-                let entries = log.read(..).expect("a concurrent purge is not reported as corruption");
+                let entries =
+                    log.read(..).expect("a concurrent purge is not reported as corruption");
                 for pair in entries.windows(2) {
                     assert_eq!(pair[0].index + 1, pair[1].index);
                 }

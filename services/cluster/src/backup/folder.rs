@@ -188,7 +188,8 @@ mod tests {
             let mut bytes = Vec::new();
             let file = files.open(&path).expect("open the backup");
             FileReader::new(file).unwrap().read_to_end(&mut bytes).expect("read the backup");
-            let written = &contents[usize::try_from(made.index).expect("the index fits in usize") - 1];
+            let written =
+                &contents[usize::try_from(made.index).expect("the index fits in usize") - 1];
             assert!(bytes == *written, "{} is incomplete", path.display());
             found.push(made.index);
         }

@@ -344,7 +344,11 @@ mod tests {
         let nowhere = by_node([none(), none(), none()]);
         assert_eq!(select_backup_node(at(9), leader, &nowhere), None, "no node has a schedule");
         let first = by_node([configured(None), configured(None), configured(None)]);
-        assert_eq!(select_backup_node(at(9), leader, &first), Some(NodeId(2)), "a follower is preferred");
+        assert_eq!(
+            select_backup_node(at(9), leader, &first),
+            Some(NodeId(2)),
+            "a follower is preferred"
+        );
         let alone = by_node([configured(None), none(), none()]);
         assert_eq!(
             select_backup_node(at(9), leader, &alone),
@@ -357,16 +361,28 @@ mod tests {
             Some(NodeId(3)),
             "the node with the newest backup is preferred"
         );
-        assert_eq!(select_backup_node(Time(9 * HOUR - 1), leader, &again), None, "no backup is due yet");
+        assert_eq!(
+            select_backup_node(Time(9 * HOUR - 1), leader, &again),
+            None,
+            "no backup is due yet"
+        );
 
         let mut busy = again.clone();
         busy[1].1.running = true;
         assert_eq!(select_backup_node(at(9), leader, &busy), None, "a backup is already running");
         let mut failed = again.clone();
         failed[2].1.failed = Some((at(9), "full".into()));
-        assert_eq!(select_backup_node(at(9), leader, &failed), None, "the retry delay has not passed");
+        assert_eq!(
+            select_backup_node(at(9), leader, &failed),
+            None,
+            "the retry delay has not passed"
+        );
         let later = Time(9 * HOUR + HOUR / 10);
-        assert_eq!(select_backup_node(later, leader, &failed), Some(NodeId(2)), "another node must retry");
+        assert_eq!(
+            select_backup_node(later, leader, &failed),
+            Some(NodeId(2)),
+            "another node must retry"
+        );
         assert_eq!(view(&failed).failed.map(|(node, _)| node), Some(NodeId(3)));
         assert_eq!(view(&failed).last.map(|(node, _)| node), Some(NodeId(3)));
     }

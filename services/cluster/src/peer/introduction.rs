@@ -197,7 +197,10 @@ impl Introducer {
         let answer = server.call(request, deadline).await.map_err(failed)?;
         match trust::decode(&answer) {
             Ok(JoinResponse::Introduced) => {
-                tracing::info!(node = node.0, "introduced this node to a member that did not know it");
+                tracing::info!(
+                    node = node.0,
+                    "introduced this node to a member that did not know it"
+                );
                 Ok(())
             }
             Ok(other) => Err(Error::Internal(format!("{other:?}"))),

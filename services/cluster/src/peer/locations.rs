@@ -102,13 +102,7 @@ mod tests {
             ("reachable at both", Some(it), Process(it), Process(it), AddressCheck::Reached),
             ("mistyped address", Some(it), Process(it), Unreachable, AddressCheck::NotReached),
             ("reachable clone", Some(it), Process(another), Process(it), AddressCheck::Duplicate),
-            (
-                "unreachable clone",
-                Some(it),
-                Process(another),
-                Unreachable,
-                AddressCheck::Duplicate,
-            ),
+            ("unreachable clone", Some(it), Process(another), Unreachable, AddressCheck::Duplicate),
             ("clone of a legacy node", Some(it), Legacy, Process(it), AddressCheck::Duplicate),
             (
                 "another process at the new address",

@@ -28,7 +28,10 @@ async fn a_node_is_ready_once_callers_can_verify_it() {
     let node = cluster.leader();
     let issued = |_: &TestCluster| node.certificates.issued().borrow().is_some();
     cluster.wait_until("a certificate is issued", issued).await;
-    assert!(node.condition.can_serve() && !node.condition.is_ready(), "the certificate is not installed yet");
+    assert!(
+        node.condition.can_serve() && !node.condition.is_ready(),
+        "the certificate is not installed yet"
+    );
     node.certificates.mark_installed();
     assert!(node.condition.is_ready());
     cluster.stop().await;

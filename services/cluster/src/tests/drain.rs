@@ -226,7 +226,11 @@ async fn drain_grant_survives_a_leader_change() {
     assert_eq!(shown[&NodeId(first)], DrainBlockers { nodes: vec![NodeId(gone)], why: Some(why) });
     assert_eq!(shown.len(), 2, "{shown:?}");
 
-    assert_eq!(cluster.node(last).drain.request_drain().await, Ok(()), "all nodes are now draining");
+    assert_eq!(
+        cluster.node(last).drain.request_drain().await,
+        Ok(()),
+        "all nodes are now draining"
+    );
     assert_eq!(cluster.node(first).drain.request_drain().await, Ok(()));
     cluster.stop().await;
 }
@@ -241,6 +245,9 @@ async fn draining_leader_waits_for_a_member_that_is_down() {
     assert!(why.contains(&format!("delete the pod of n{down}")), "{why}");
     cluster.wait_until("the other leads", |cluster| cluster.node(other).is_leader()).await;
     cluster.create_key("k").await;
-    assert!(cluster.node(leader).drain.request_drain().await.is_err(), "the new leader must block the drain too");
+    assert!(
+        cluster.node(leader).drain.request_drain().await.is_err(),
+        "the new leader must block the drain too"
+    );
     cluster.stop().await;
 }

@@ -155,7 +155,11 @@ async fn new_hsm_replaces_a_lost_one_only_with_the_replace_flag() {
     let token = cluster.join_token().await;
     let refused = cluster.try_join("n2", &token, false).await.unwrap_err();
     assert!(refused.to_string().contains("`--replace`"), "{refused}");
-    assert_eq!(cluster.standing(2), Some(MembershipState::Admitted), "a rejected join changes nothing");
+    assert_eq!(
+        cluster.standing(2),
+        Some(MembershipState::Admitted),
+        "a rejected join changes nothing"
+    );
 
     let node = cluster.admit_as("n2", true).await;
     assert_eq!((node, cluster.standing(2)), (NodeId(4), Some(MembershipState::Removed)));
@@ -219,14 +223,20 @@ async fn join_is_not_listed_until_the_challenge_is_answered() {
     };
 
     let first = challenged().await;
-    assert!(challenge::answer(&other, &first, &asker).await.is_err(), "another HSM must fail the challenge");
+    assert!(
+        challenge::answer(&other, &first, &asker).await.is_err(),
+        "another HSM must fail the challenge"
+    );
     let unanswered = prove(first.id, vec![7; 60]).await;
     assert!(format!("{unanswered:?}").contains("does not unwrap"), "{unanswered:?}");
     let second = challenged().await;
     let another = challenge::JoinerIdentity { name: "n3", ..asker };
     let misled = challenge::answer(&mine, &second, &another).await.unwrap();
     let misled = prove(second.id, misled).await;
-    assert!(format!("{misled:?}").contains("does not unwrap"), "response for another node: {misled:?}");
+    assert!(
+        format!("{misled:?}").contains("does not unwrap"),
+        "response for another node: {misled:?}"
+    );
     let third = challenged().await;
     let asker = challenge::JoinerIdentity { name: &name, ..another };
     let sealed = challenge::answer(&mine, &third, &asker).await.unwrap();
@@ -252,7 +262,10 @@ async fn join_is_not_listed_until_the_challenge_is_answered() {
     assert_eq!((joins.len(), enrolment.proved_to), (1, NodeId(1)));
     for id in [first.id, second.id, third.id] {
         for slot in [&mine, &leader.slot] {
-            assert!(!slot.has_kek(hsm::KekId(id)).await.unwrap(), "the challenge KEK must be destroyed");
+            assert!(
+                !slot.has_kek(hsm::KekId(id)).await.unwrap(),
+                "the challenge KEK must be destroyed"
+            );
         }
     }
     mine.close().await;
@@ -338,7 +351,9 @@ async fn a_removed_member_is_refused_by_every_other_at_once() {
         assert!(ask(*other).await.is_ok(), "a member's request must succeed");
     }
     cluster
-        .wait_until("the node has a delegate key", |_| removed.roster.delegates().signed().is_some())
+        .wait_until("the node has a delegate key", |_| {
+            removed.roster.delegates().signed().is_some()
+        })
         .await;
     let delegate = removed.roster.delegates().signed().unwrap();
     let whose = |other: &u64| {

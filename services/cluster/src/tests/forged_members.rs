@@ -120,7 +120,13 @@ impl TestCluster {
             peer_address: me.peer_address.clone(),
             zone: None,
         };
-        let join = self.leader().handles.system.commit(asks, until).await.expect("commit the join request");
+        let join = self
+            .leader()
+            .handles
+            .system
+            .commit(asks, until)
+            .await
+            .expect("commit the join request");
         let statement = join.statement.to_bytes();
         let sign = |key: &OperatorKey, bytes: &[u8]| trust::Signature {
             by: self.operator.public().0,

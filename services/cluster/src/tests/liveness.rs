@@ -149,7 +149,9 @@ impl LivenessStats {
             before = trouble;
         }
         cluster.apply_faults(&FaultSet::default(), &before);
-        cluster.wait_until("the cluster has recovered", |cluster| cluster.is_steady(nodes.len())).await;
+        cluster
+            .wait_until("the cluster has recovered", |cluster| cluster.is_steady(nodes.len()))
+            .await;
     }
 }
 

@@ -82,7 +82,9 @@ async fn a_member_that_moved_is_found_without_a_leader() {
     cluster.create_key("k").await;
     cluster.stop_node(down).await;
     cluster.start_again(&stopped, "127.0.0.1:0").await;
-    cluster.wait_until("the old leader is re-elected", |cluster| cluster.nodes[&stays.0].is_leader()).await;
+    cluster
+        .wait_until("the old leader is re-elected", |cluster| cluster.nodes[&stays.0].is_leader())
+        .await;
     cluster.create_key("l").await;
     cluster.stop().await;
 }

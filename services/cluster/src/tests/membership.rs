@@ -148,7 +148,9 @@ async fn returning_node_accepts_a_leader_that_joined_in_its_absence() {
         .transfer(&mut cluster.request_context(Action::TransferLeader), Some(newest))
         .await
         .unwrap();
-    cluster.wait_until("the newest node leads", |cluster| cluster.nodes[&newest.0].is_leader()).await;
+    cluster
+        .wait_until("the newest node leads", |cluster| cluster.nodes[&newest.0].is_leader())
+        .await;
 
     cluster.start_again(&stopped, &stopped.me.peer_address).await;
     cluster.wait_until("the stopped node has rejoined", |cluster| cluster.is_steady(4)).await;

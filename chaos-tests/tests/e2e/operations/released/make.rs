@@ -98,7 +98,10 @@ async fn write_without_a_quorum(cluster: &mut DevCluster, leader: usize) -> Vec<
         callers.spawn(async move {
             let key = CreateKey { name, ..CreateKey::default() };
             let answer = client.create_key(&key).await;
-            assert!(!answer.is_err_and(|error| error.is_definite()), "the write must not fail definitely");
+            assert!(
+                !answer.is_err_and(|error| error.is_definite()),
+                "the write must not fail definitely"
+            );
         });
     }
     callers.join_all().await;

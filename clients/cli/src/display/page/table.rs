@@ -217,7 +217,11 @@ mod tests {
             assert!(words.iter().all(|word| text.contains(word)), "{width}:\n{text}");
         }
         let narrow = nodes().render(OutputLayout { width: Some(40), wide: true });
-        assert_eq!(narrow.lines().next(), Some("NODE     1"), "each row must be printed as a name-value list");
+        assert_eq!(
+            narrow.lines().next(),
+            Some("NODE     1"),
+            "each row must be printed as a name-value list"
+        );
     }
 
     #[test]

@@ -84,7 +84,11 @@ fn unsupported_rename_method_is_skipped() {
     naming::try_methods(&[fails::<EINVAL>, fails::<EPERM>, last], &made, &free).unwrap();
     assert_eq!(names(directory.path()), ["free"]);
     let refused = naming::try_methods(&[fails::<ENOSPC>, last], &free, &made).unwrap_err();
-    assert_eq!(refused.kind(), io::ErrorKind::StorageFull, "a full disk must not trigger a fallback");
+    assert_eq!(
+        refused.kind(),
+        io::ErrorKind::StorageFull,
+        "a full disk must not trigger a fallback"
+    );
 }
 
 #[test]

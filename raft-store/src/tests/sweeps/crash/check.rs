@@ -60,7 +60,9 @@ impl CrashChecker<'_> {
         helper.get_initial_state().await.map_err(text)?;
         let applied = self.check_consistency(node, purged)?;
         let committed = node.log.read_committed().await.map_err(text)?;
-        ensure(applied >= index_of(committed.as_ref()), || "committed entries were not applied".into())?;
+        ensure(applied >= index_of(committed.as_ref()), || {
+            "committed entries were not applied".into()
+        })?;
         let last = node.log.get_log_state().await.map_err(text)?.last_log_id;
         ensure(applied <= index_of(last.as_ref()), || {
             format!("the state is at index {applied}, but the log ends at {last:?}")
@@ -116,7 +118,9 @@ impl CrashChecker<'_> {
         ensure(newest >= purged, || {
             format!("the log begins at {purged}, the newest snapshot is of {newest}")
         })?;
-        ensure(newest < committed.max(1), || format!("the snapshot at index {newest} includes uncommitted entries"))?;
+        ensure(newest < committed.max(1), || {
+            format!("the snapshot at index {newest} includes uncommitted entries")
+        })?;
         Ok(applied)
     }
 }

@@ -204,7 +204,8 @@ impl<'a> HistoryRunner<'a> {
     }
 
     pub(super) async fn append(&mut self, count: u64) -> Result<(), String> {
-        let (model, node) = (&mut self.requested, self.node.as_mut().ok_or("the storage is closed")?);
+        let (model, node) =
+            (&mut self.requested, self.node.as_mut().ok_or("the storage is closed")?);
         if model.next() + count > ENTRIES_MAX || model.next() > model.committed {
             return Ok(());
         }
@@ -220,7 +221,8 @@ impl<'a> HistoryRunner<'a> {
     }
 
     pub(super) async fn install(&mut self) -> Result<(), String> {
-        let (model, node) = (&mut self.requested, self.node.as_mut().ok_or("the storage is closed")?);
+        let (model, node) =
+            (&mut self.requested, self.node.as_mut().ok_or("the storage is closed")?);
         let Some((index, (meta, bytes))) =
             self.reference.leader_snapshots.range(model.next()..).next()
         else {

@@ -44,8 +44,10 @@ impl ReferenceRun {
             }
         }
         let files = crate::AuditFiles(node.store.clone());
-        let leaves =
-            files.retained_range().map(|index| files.leaf(index).expect("the node has all entries")).collect();
+        let leaves = files
+            .retained_range()
+            .map(|index| files.leaf(index).expect("the node has all entries"))
+            .collect();
         Self { digests, leaves, leader_snapshots }
     }
 }

@@ -136,7 +136,10 @@ impl CorruptionFixture {
         let (first, second) = (cluster.replica(1), cluster.replica(2));
         first.transfer_leader(NodeId(2), test_deadline()).await.expect("leadership is transferred");
         wait_until("node 2 is leader", || second.status().role == Role::Leader).await;
-        second.transfer_leader(NodeId(1), test_deadline()).await.expect("leadership is transferred back");
+        second
+            .transfer_leader(NodeId(1), test_deadline())
+            .await
+            .expect("leadership is transferred back");
         wait_until("node 1 is leader", || first.status().role == Role::Leader).await;
         let purged = first.status().applied_index;
         write(&first, &mut next, keys / 2, purged).await;
@@ -294,7 +297,11 @@ impl CorruptionFixture {
             return Verdict::LostPromise;
         }
         let verdict = self.check_rejoin(victim, report).await;
-        if verdict == Verdict::Intact { Verdict::Repaired("resynced after fencing".into()) } else { verdict }
+        if verdict == Verdict::Intact {
+            Verdict::Repaired("resynced after fencing".into())
+        } else {
+            verdict
+        }
     }
 
     pub(super) async fn check_rejoin(&self, victim: &Replica, report: &RecoveryReport) -> Verdict {

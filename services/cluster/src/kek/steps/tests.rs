@@ -217,11 +217,7 @@ fn next_steps_for_each_state() {
             },
             &[MakeEpoch],
         ),
-        (
-            "a lost HSM holds the active KEK",
-            |facts| lose_hsm(facts, 3, 2, false),
-            &[MakeEpoch],
-        ),
+        ("a lost HSM holds the active KEK", |facts| lose_hsm(facts, 3, 2, false), &[MakeEpoch]),
         (
             "an HSM was lost, and the KEK has been replaced",
             |facts| lose_hsm(facts, 3, 1, false),

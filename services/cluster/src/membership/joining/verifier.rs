@@ -41,10 +41,9 @@ impl ThrottledVerifier {
         }
         let Ok(_turn) = timeout(INTERVAL, self.running.lock()).await else { return later() };
         let verified = tokio::task::spawn_blocking(|| panics::contain(verify)).await;
-        verified
-            .ok()
-            .and_then(Result::ok)
-            .unwrap_or_else(|| JoinResponse::Unavailable("the signature check did not complete".into()))
+        verified.ok().and_then(Result::ok).unwrap_or_else(|| {
+            JoinResponse::Unavailable("the signature check did not complete".into())
+        })
     }
 
     fn is_due(&self, spki: &[u8], kind: PayloadKind) -> bool {

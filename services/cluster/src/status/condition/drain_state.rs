@@ -120,7 +120,8 @@ mod tests {
         notice.record_poll(NodeId(1));
         notice.request();
         assert!(notice.accept_grant_from(NodeId(1)));
-        let almost = DRAIN_REQUEST_TTL.checked_sub(Duration::from_millis(1)).expect("the TTL exceeds 1 ms");
+        let almost =
+            DRAIN_REQUEST_TTL.checked_sub(Duration::from_millis(1)).expect("the TTL exceeds 1 ms");
         tokio::time::advance(almost).await;
         assert!(notice.is_granted());
         tokio::time::advance(Duration::from_millis(1)).await;

@@ -106,7 +106,8 @@ impl KeyService {
                     )
                 }
             };
-            let (backup, mut pending) = ([&head[..], &body].concat(), PendingResult::with_capacity(1));
+            let (backup, mut pending) =
+                ([&head[..], &body].concat(), PendingResult::with_capacity(1));
             check::length("backup", backup.len(), KEY_BACKUP_MAX)?;
             pending.push(Ok(backup), None, None, 0);
             Ok(pending)
