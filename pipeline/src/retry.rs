@@ -90,6 +90,9 @@ impl ConflictRetry {
         }
         self.other_conflicts += 1;
         if self.other_conflicts < ATTEMPTS_MAX {
+            // The next attempt needs its own audit record, even if it fails before it proposes.
+            progress.leaf = None;
+            progress.is_counted = false;
             Ok(true)
         } else if conflict == Conflict::StaleInput {
             Ok(false)
@@ -165,11 +168,18 @@ mod tests {
             let (lock, mut retry) = (RulesLock::default(), ConflictRetry::default());
             let deadline = Instant::now() + LEASE_DURATION;
             for attempt in 1..=attempts {
-                let mut progress =
-                    RequestProgress { conflict, locks_rules, ..RequestProgress::default() };
+                let mut progress = RequestProgress {
+                    conflict,
+                    locks_rules,
+                    leaf: Some(7),
+                    ..RequestProgress::default()
+                };
                 let result = retry.prepare_retry(&lock, &mut progress, &error, deadline).await;
                 let expected = if attempt < attempts { Ok(true) } else { last.clone() };
                 assert_eq!(result, expected, "{conflict:?}, {error:?}, attempt {attempt}");
+                if let Ok(is_retried) = result {
+                    assert_eq!(progress.leaf.is_none(), is_retried, "{conflict:?}: the receipt");
+                }
             }
             let can_read = lock.0.try_read().is_ok();
             let can_write = lock.0.try_write().is_ok();
