@@ -107,10 +107,10 @@ fn measure(objects: &TokenObjects, ivs: IvSource) -> Result<Finding, Fault> {
     let timed = (|| {
         let sealed = cipher::seal(raw, ivs, key, &[7; 32], b"trial")?;
         let start = Instant::now();
-        for _ in 0..ROUNDS {
+        for round in 1..=ROUNDS {
             drop(cipher::open(raw, key, &sealed, b"trial")?);
             if start.elapsed() > SLOW_THRESHOLD * ROUNDS {
-                break;
+                return Ok(start.elapsed() / round);
             }
         }
         Ok(start.elapsed() / ROUNDS)

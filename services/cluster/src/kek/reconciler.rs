@@ -148,7 +148,9 @@ impl Reconciler {
             ReconcileStep::RemoveFromRaft(node) => {
                 let removed = replica.remove(node, until).await;
                 self.peers.disconnect(node.0);
-                tracing::info!(node = node.0, "removed from the cluster");
+                if removed.is_ok() {
+                    tracing::info!(node = node.0, "removed from the cluster");
+                }
                 changed(removed)
             }
             ReconcileStep::SwitchFormat(to) => {
